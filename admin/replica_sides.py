@@ -18,6 +18,8 @@ from protocol.internal_topics import COORDINATOR_TOPICS, REMOTE_LOG_METADATA_TOP
 Reports: TypeAlias = dict[TopicPartition, list[ReplicaDifference]]
 """The first report of each partition has the lowest offset, and of those the most brokers."""
 
+ENDING_ADVICE: Final = "wait: the brokers compare them while all replicas are in sync"
+
 _READERS: Final = {
     **dict.fromkeys(COORDINATOR_TOPICS, "Its coordinator loads the kept records by itself."),
     SCHEMAS_TOPIC: "Restart each schema registry afterwards: it may have read the other records.",
@@ -41,10 +43,26 @@ class KeepPlan(NamedTuple):
 
 
 def group_reports(rows: Iterable[ReplicaDifference]) -> Reports:
+    """Leaves out the rows whose offsets no longer differ."""
     reports: Reports = defaultdict(list)
     for row in sorted(rows, key=lambda each: (each.offset, -sum(map(len, each.sides)), each.sides)):
-        reports[TopicPartition(row.topic, row.partition)].append(row)
+        if row.compared_offset is None:
+            reports[TopicPartition(row.topic, row.partition)].append(row)
     return dict(sorted(reports.items()))
+
+
+def find_ending(rows: Collection[ReplicaDifference]) -> dict[TopicPartition, int]:
+    """Returns the partitions whose known difference is gone, each with how far the rest has been compared."""
+    reports = group_reports(rows)
+    ending: dict[TopicPartition, int] = {}
+    for row in rows:
+        if row.compared_offset is not None and (name := TopicPartition(row.topic, row.partition)) not in reports:
+            ending[name] = min(row.compared_offset, ending.get(name, row.compared_offset))
+    return dict(sorted(ending.items()))
+
+
+def describe_ending(name: TopicPartition, offset: int) -> str:
+    return f"{name} had different records, and those from offset {offset} on have not been compared again yet"
 
 
 def describe_brokers(ids: Sequence[int]) -> str:

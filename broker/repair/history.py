@@ -40,6 +40,14 @@ class Difference(msgspec.Struct, frozen=True, gc=False):
     hashes: dict[int, int]
     """The hash of each broker's record, when it was last read."""
     found_ms: int
+    search_end: int | None = None
+    """Set once `offset` no longer differs. The difference ends when the log has been compared up to here."""
+    search_offsets: dict[int, int] = {}
+    """Where that comparison continues with each other broker. A further difference interrupts it."""
+
+    @property
+    def is_ending(self) -> bool:
+        return self.search_end is not None
 
     @property
     def name(self) -> str:
@@ -54,6 +62,7 @@ class Difference(msgspec.Struct, frozen=True, gc=False):
             offset=self.offset,
             sides=tuple(map(tuple, sides.values())),
             found_ms=self.found_ms,
+            compared_offset=min(self.search_offsets.values(), default=self.search_end) if self.is_ending else None,
         )
 
 

@@ -160,7 +160,10 @@ class DifferentLogRecopy(LogRecopy):
             if remote is not None:
                 await self._lane.run(copy.restart_after_remote, remote, self._manager.clock.wall_ms())
                 return remote.end_offset
-        return await peers.find_log_start(self._leader_id, self._known_offset, self._leader_epoch)
+        try:
+            return await peers.find_log_start(self._leader_id, self._known_offset, self._leader_epoch)
+        except NoSourceError:  # The leader's retention may have passed the difference.
+            return await peers.find_log_start(self._leader_id, self._old.high_watermark, self._leader_epoch)
 
     def _is_complete(self, copy: Log, high_watermark: int) -> bool:
         if copy.log_end_offset < max(high_watermark, self._removed_end):

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
@@ -37,7 +38,10 @@ class _Job:
 
 
 class RequestedCopies:
-    def __init__(self, manager: ReplicaManager, replace_log: ReplaceLog) -> None:
+    def __init__(
+        self, manager: ReplicaManager, replace_log: ReplaceLog, on_copied: Callable[[Uuid, int], Awaitable[None]]
+    ) -> None:
+        self._on_copied = on_copied
         self._manager = manager
         self._replace_log = replace_log
         self._jobs: dict[tuple[Uuid, int], _Job] = {}
@@ -127,6 +131,7 @@ class RequestedCopies:
             return str(error)
         job.stray_path = old.directory
         logger.warning("%s: the earlier records of this replica stay in %s", name, old.directory)
+        await self._on_copied(call.topic_id, call.partition)
         return None
 
 

@@ -77,6 +77,7 @@ class Scrubber:
         now_ms = self._clock.wall_ms()
         allowed_ms = max(2 * self._config().barnabas_scrub_interval_ms, DAY_MS)
         is_up_for_long = self._clock.monotonic() - self._started_s > DAY_MS / 1000
+        differences = self._repairs.count_differences()
         return ScrubStatus(
             started_ms=history.started_ms,
             finished_ms=history.finished_ms,
@@ -87,9 +88,9 @@ class Scrubber:
             total_bytes=max(self._total_bytes, self._read_bytes),
             repairs=self._repairs.repairs,
             recent_repairs=len(history.recent_repairs(now_ms)),
-            holes=self._repairs.holes,
+            holes=self._repairs.holes + differences,
             unchecked=self._unchecked,
-            differences=len(history.differences),
+            differences=differences,
             compared_bytes=self._coverage.compared_bytes,
             uncompared_bytes=self._coverage.uncompared_bytes,
             uncompared_reasons=tuple(sorted(self._coverage.reasons)),
@@ -161,7 +162,12 @@ class Scrubber:
         history.position = None
         self._report_skipped()
         await self._history.store()
-        logger.info("The scrubber has read %d bytes; %d holes are left", self._read_bytes, self._repairs.holes)
+        logger.info(
+            "The scrubber has read %d bytes; %d holes are left, and replicas differ in %d partitions",
+            self._read_bytes,
+            self._repairs.holes,
+            self._repairs.count_differences(),
+        )
 
     async def _compare(self, comparison: PassComparison) -> None:
         if comparison.has_damage:

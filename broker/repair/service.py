@@ -83,6 +83,8 @@ def _describe_blockage(replica: Replica) -> Blockage:
 
 
 def _describe_difference(difference: Difference) -> str:
+    if difference.is_ending:
+        return f"replicas had different records at offset {difference.offset}; the later ones are still being compared"
     return f"replicas have different intact records at offset {difference.offset}; nothing overwrites either"
 
 
@@ -111,9 +113,10 @@ class RepairService:
 
     @property
     def holes(self) -> int:
-        """Includes differences between replicas, so that no scrub calls those ok."""
-        differences = len(self.differences) + len(self._history.content.differences)
-        return differences + sum(len(each.log.holes) for each in self._cases if not each.is_stopped)
+        return sum(len(each.log.holes) for each in self._cases if not each.is_stopped)
+
+    def count_differences(self) -> int:
+        return len(self._history.content.differences.keys() | {str(each.topic_partition) for each in self.differences})
 
     def list_differences(self) -> list[ReplicaDifference]:
         stored = self._history.content.differences

@@ -4,7 +4,8 @@ followers.
 This is a publisher. Deletions come first, so that a recreated topic can reuse its name. Existing replicas then take
 their new roles, and missing logs are created in batches on executors, while later publishers wait. A log whose topic id
 differs from the metadata is renamed as stray. So are, with the first image, all logs of partitions not assigned to this
-broker, unless the replayed metadata log has the record that removed them.
+broker, unless the replayed metadata log has the record that removed them. A replica that is moved away while it differs
+from another becomes stray too, because it may be the last of its side.
 
 On a full disk, creating a log is retried every second (`retry_creation`), and clients get KAFKA_STORAGE_ERROR
 meanwhile. Kafka treats a full disk as a failed directory. The same retry applies while a user's folder has the log's
@@ -530,6 +531,8 @@ class ReplicaPublisher:
     # Deleted and stray logs.
 
     def _delete(self, topic_partition: TopicPartition, topic_id: Uuid) -> None:
+        is_moved = self._image.topics.partition(topic_id, topic_partition.partition) is not None
+        is_kept = is_moved and self._manager.has_difference(topic_partition, topic_id)
         replica = self._manager.find(*topic_partition)
         if replica is not None and replica.topic_id == topic_id:
             self._manager.remove(replica, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
@@ -538,6 +541,10 @@ class ReplicaPublisher:
         self._forget_missing(topic_partition)
         found = self._directories.log(topic_partition)
         if found is None or found.topic_id != topic_id:
+            return
+        if is_kept:
+            logger.warning("%s was moved away while its replicas differ; its log is renamed as stray", topic_partition)
+            self._mark_stray(topic_partition)
             return
         try:
             self._checkpoint(self._directories.delete(topic_partition, self._clock.wall_ms()))

@@ -17,7 +17,7 @@ class RecopyLog(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     topic_id: Uuid
     partition: int
     offset: int
-    """An offset that the leader has."""
+    """An offset that the leader has, unless its retention has removed it."""
     leader_id: int
     leader_epoch: int
     starts: bool = False

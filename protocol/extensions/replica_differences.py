@@ -4,8 +4,9 @@ A broker reports a difference that it has proven itself: it has read an intact, 
 own replica, and another record from an in-sync replica. The other broker may report it too, later or never, and perhaps
 with another offset. So a reader merges the rows of all brokers by topic id and partition.
 
-A row survives restarts. It ends when that offset compares equal, or when the offset or the differing replica is gone;
-never because a broker is unreachable. While it lasts, the broker also reports the safeguard `replicas-differ`.
+A row survives restarts. Once that offset compares equal, or no replica has it, or the differing replica is gone, the
+broker compares the rest of the log. The row then moves to the next difference, or ends; it never ends because a broker
+is unreachable. While it lasts, the broker also reports the safeguard `replicas-differ`.
 """
 
 from __future__ import annotations
@@ -29,3 +30,5 @@ class ReplicaDifference(msgspec.Struct, frozen=True, kw_only=True):
     """The ids of the brokers, grouped by their record at that offset, and sorted. There are at least two groups, and
     one has the reporting broker. A replica that could not be compared is in none."""
     found_ms: int = 0
+    compared_offset: int | None = None
+    """How far the rest of the log has been compared. If this is set, `offset` and `sides` describe the past."""

@@ -34,8 +34,13 @@ class ScrubStatus(msgspec.Struct, frozen=True, kw_only=True):
     unchecked: int = 0
     """The replicas that the pass could not read."""
     differences: int = 0
-    """The partitions in which this broker has proven that replicas differ."""
+    """The partitions for which this broker reports `replicas-differ`."""
     compared_bytes: int | None = None
     """The bytes that the pass has found equal on all other replicas. None from a release that compares nothing."""
     uncompared_bytes: int = 0
     uncompared_reasons: tuple[str, ...] = ()
+
+    @property
+    def log_holes(self) -> int:
+        """The count to show: the remedies for holes discard records, and do not apply to differences."""
+        return self.holes - self.differences

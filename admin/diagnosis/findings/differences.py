@@ -8,19 +8,27 @@ from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.snapshot import Snapshot
-from admin.replica_sides import Reports, describe_brokers, group_reports
+from admin.replica_sides import ENDING_ADVICE, Reports, describe_brokers, describe_ending, find_ending, group_reports
 from protocol.extensions.node_status import DIFFERENCES
+from protocol.extensions.replica_differences import ReplicaDifference
 from protocol.extensions.safeguards import Reason
 
 
-def collect_reports(snapshot: Snapshot) -> Reports:
-    return group_reports(row for broker in snapshot.brokers for row in broker.read_status(DIFFERENCES) or ())
+def collect_differences(snapshot: Snapshot) -> list[ReplicaDifference]:
+    return [row for broker in snapshot.brokers for row in broker.read_status(DIFFERENCES) or ()]
 
 
 def find(snapshot: Snapshot) -> Iterator[Finding]:
-    reports = collect_reports(snapshot)
-    if not reports:
-        return
+    rows = collect_differences(snapshot)
+    if reports := group_reports(rows):
+        yield _describe_sides(snapshot, reports)
+    elif ending := find_ending(rows):
+        name, *others = ending
+        text = describe_ending(name, ending[name]) + (f". The same holds for {some(others)}" if others else "")
+        yield Finding(kinds.SAFEGUARDS[Reason.REPLICAS_DIFFER], Severity.CRITICAL, text, ENDING_ADVICE)
+
+
+def _describe_sides(snapshot: Snapshot, reports: Reports) -> Finding:
     name, *others = reports
     first = reports[name][0]
     sides = sorted(first.sides)
@@ -40,4 +48,4 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
     if others:
         text += f". Replicas also differ in {some(others)}"
         remedy += f". Without {argument}, the commands apply to all these partitions"
-    yield Finding(kinds.SAFEGUARDS[Reason.REPLICAS_DIFFER], Severity.CRITICAL, text, remedy)
+    return Finding(kinds.SAFEGUARDS[Reason.REPLICAS_DIFFER], Severity.CRITICAL, text, remedy)

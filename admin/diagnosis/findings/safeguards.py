@@ -16,9 +16,10 @@ from admin.backup_status import STATUS_KEYS
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
-from admin.diagnosis.findings.differences import collect_reports
+from admin.diagnosis.findings.differences import collect_differences
 from admin.diagnosis.snapshot import Snapshot
 from protocol.extensions.safeguards import Blockage, Reason, Safeguard
+from protocol.ids import TopicPartition
 
 
 class Case(NamedTuple):
@@ -64,7 +65,7 @@ def _return_log_directory(case: Case) -> str:
 
 def _move_stray_log(case: Case) -> str:
     recover = 'to get its records back, follow "Records of a stray log" in repair.md of the manual'
-    return f"{recover}. If its topic was deleted or reassigned on purpose, {_move_folder(case)}"
+    return f"{recover}. If you need none of them, {_move_folder(case)}"
 
 
 def _resume_retention(case: Case) -> str:
@@ -227,7 +228,7 @@ _OF_LATER_RELEASE: Final = (Severity.WARNING, lambda case: f"search the log of b
 
 def find(snapshot: Snapshot) -> Iterator[Finding]:
     by_reason: defaultdict[tuple[str, bool], list[tuple[int, Safeguard]]] = defaultdict(list)
-    with_sides = set(map(str, collect_reports(snapshot)))
+    with_sides = {str(TopicPartition(each.topic, each.partition)) for each in collect_differences(snapshot)}
     for broker in snapshot.brokers:
         for each in broker.safeguards:
             if each.reason == Reason.REPLICAS_DIFFER and each.subject in with_sides:

@@ -17,7 +17,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
         if (status := broker.scrub) is None:
             continue
         reasons = {each.reason for each in broker.safeguards}
-        holes = status.holes - status.differences
+        holes = status.log_holes
         if holes and reasons.isdisjoint((Reason.SEGMENT_DAMAGED, Reason.RECORDS_MISSING)):
             text = f"broker {broker.id} is repairing {pluralize(holes, 'hole')} in its logs"
             yield Finding(kinds.REPAIR_RUNNING, Severity.WARNING, text, "wait, and ask again")

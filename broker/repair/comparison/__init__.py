@@ -6,7 +6,7 @@
     responder.py    reads the local replicas, for this broker and for others
     exchange.py     runs searches with another broker, many in each call
     scrub_pass.py   compares the logs that a pass of the scrubber has read
-    differences.py  stores the differences, and checks them again
+    differences.py  stores the differences, checks them again, and compares the rest of a log before one ends
     service.py      compares the replicas that return
 
 Digests only say where to look. The only proof is two different intact records at one committed offset, so a missing

@@ -1,8 +1,13 @@
-"""Stores the differences that this broker has proven, and checks each again until it ends."""
+"""Stores the differences that this broker has proven, and checks each again until it ends.
+
+A partition has one difference at a time, and it may hide later ones. So when its offset no longer differs, it is
+*ending*: it stays until the rest of the log has been compared with every other replica.
+"""
 
 from __future__ import annotations
 
 import asyncio
+import heapq
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import closing, suppress
@@ -14,18 +19,20 @@ from msgspec.structs import replace
 from broker.repair.comparison.exchange import Exchange, NoComparisonError, Pace, build_query
 from broker.repair.comparison.messages import CompareReplicas, Query, QueryKind, Result
 from broker.repair.comparison.responder import RANGE_BYTES, Responder
-from broker.repair.comparison.rules import Proof, is_difference, update_hashes
+from broker.repair.comparison.rules import Proof, is_difference, mark_removed, update_hashes
 from broker.repair.comparison.search import Search
 from broker.repair.history import Difference, HistoryFile
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
-from protocol.ids import TopicPartition
+from protocol.ids import TopicPartition, Uuid
 
 Proofs = Mapping[Replica, Mapping[int, Proof]]
 """By the other broker."""
 
 CHECKS_AT_ONCE: Final = 20
 """A check reads up to three batches on each replica."""
+SEARCH_BYTES: Final = 32 << 20
+"""About this much is compared with each broker before the progress of the ending differences is stored."""
 
 
 class Differences:
@@ -47,6 +54,8 @@ class Differences:
         """The offsets at which another broker or a repair has seen a difference."""
         self._checked_epochs: dict[str, int] = {}
         """The partition epoch at each difference's last check."""
+        self._searched_s: dict[str, float] = {}
+        """When each ending difference last had its turn."""
         self._lock = asyncio.Lock()
         self._is_unsaved = False
 
@@ -59,9 +68,37 @@ class Differences:
         known = self._stored.get(str(replica.topic_partition))
         return known if known is not None and known.topic_id == replica.topic_id else None
 
+    def _find_offset(self, replica: Replica | None) -> int | None:
+        """Returns the offset at which the replica is known to differ."""
+        known = None if replica is None else self._find(replica)
+        return None if known is None or known.is_ending else known.offset
+
+    def is_known_or_suspected(self, name: TopicPartition, topic_id: Uuid) -> bool:
+        known = self._stored.get(str(name))
+        is_known = known is not None and known.topic_id == topic_id
+        return is_known or self._manager.find_by_id(topic_id, name.partition) in self._suspects
+
     def suspect(self, replica: Replica, offset: int) -> None:
-        if self._find(replica) is None:
+        if self._find_offset(replica) is None:
             self._suspects[replica] = offset
+
+    def mark_removed_records(self, queries: Sequence[Query], results: Sequence[Result]) -> list[Result]:
+        """Completes this broker's results with what only its differences tell."""
+        find = self._manager.find_by_id
+        return [
+            mark_removed(result, query.start_offset, self._find_offset(find(query.topic_id, query.partition)))
+            if query.kind is QueryKind.DIFFERENT_RECORD
+            else result
+            for query, result in zip(queries, results, strict=True)
+        ]
+
+    async def note_copy(self, topic_id: Uuid, partition: int) -> None:
+        """Gives up this broker's side, because a copy of the leader's log has replaced its own."""
+        async with self._lock:
+            replica = self._manager.find_by_id(topic_id, partition)
+            if replica is not None and (known := self._find(replica)) is not None:
+                self._begin_search(replica, known)
+                await self._save()
 
     async def add(self, proofs: Proofs) -> None:
         """Stores new differences, and asks the remaining replicas for their sides. A partition keeps the difference
@@ -69,12 +106,15 @@ class Differences:
         if not proofs:
             return
         async with self._lock:
-            new = {each: self._describe(each, found) for each, found in proofs.items() if self._find(each) is None}
-            for difference in new.values():
-                self._set(difference)
-            await self._save()
-            await self._check(dict(islice(new.items(), CHECKS_AT_ONCE)))
-            await self._save()
+            await self._add(proofs)
+
+    async def _add(self, proofs: Proofs) -> None:
+        new = {each: self._describe(each, found) for each, found in proofs.items() if self._find_offset(each) is None}
+        for difference in new.values():
+            self._set(difference)
+        await self._save()
+        await self._check(dict(islice(new.items(), CHECKS_AT_ONCE)))
+        await self._save()
 
     async def check_some(self) -> None:
         """Checks some of the differences, and of the suspected ones. Call this periodically."""
@@ -86,12 +126,17 @@ class Differences:
                 known = self._stored[name] = self._stored.pop(name)
                 self._checked_epochs[name] = self._find_partition_epoch(known)
                 if (replica := self._manager.find_by_id(known.topic_id, known.partition)) is not None:
-                    due[replica] = known
+                    if not known.is_ending:
+                        due[replica] = known
                 elif self._is_replica_gone(known):
                     self._remove(known)
             await self._check(due)
-            suspects = {each: self._suspects.pop(each) for each in list(islice(self._suspects, CHECKS_AT_ONCE))}
-            await self._check({each: self._new(each, at, {}) for each, at in suspects.items() if not self._find(each)})
+            suspects = dict(islice(self._suspects.items(), CHECKS_AT_ONCE))
+            await self._check(
+                {each: self._new(each, at, {}) for each, at in suspects.items() if self._find_offset(each) is None}
+            )
+            for replica in suspects:
+                del self._suspects[replica]  # Only now, so that the cleaner does not start during the check.
             await self._save()
 
     def _choose_due(self) -> list[str]:
@@ -113,6 +158,8 @@ class Differences:
         return not is_on_disk and not manager.is_assigned(known.topic_id, known.partition)
 
     def _new(self, replica: Replica, offset: int, hashes: dict[int, int]) -> Difference:
+        if (ending := self._find(replica)) is not None:
+            return replace(ending, offset=offset, hashes=hashes, search_end=None)
         return Difference(*replica.topic_partition, replica.topic_id, offset, hashes, self._manager.clock.wall_ms())
 
     def _describe(self, replica: Replica, proofs: Mapping[int, Proof]) -> Difference:
@@ -121,26 +168,19 @@ class Differences:
         return self._new(replica, first.offset, {self._own_id: first.own_hash, **others})
 
     async def _check(self, due: Mapping[Replica, Difference]) -> None:
-        """Reads the record at each offset from all replicas. Where a difference ends, it looks at the next offsets."""
+        """Reads the record at each offset from all replicas."""
         if not due:
             return
         results = await self._read_records(due)
-        ended = {}
         for replica, known in due.items():
             registration = self._manager.registration(replica)
-            if registration is None or replica.is_stopped:
-                continue
+            if registration is None or replica.is_stopped or self._own_id not in registration.replicas:
+                continue  # The difference must outlast the replica, whose log is set aside because of it.
             hashes = update_hashes(known.hashes, registration.replicas, known.offset, results[replica])
             if is_difference(hashes, self._own_id):
                 self._set(replace(known, hashes=hashes))
             elif known.hashes:
-                ended[replica] = known
-        later = await self._search_after(ended)
-        for replica, known in ended.items():
-            if replica in later:
-                self._set(replace(self._describe(replica, later[replica]), found_ms=known.found_ms))
-            else:
-                self._remove(known)
+                self._begin_search(replica, known)
 
     async def _read_records(self, due: Mapping[Replica, Difference]) -> dict[Replica, dict[int, Result]]:
         queries = {
@@ -162,25 +202,48 @@ class Differences:
 
     async def _ask(self, broker_id: int, queries: list[Query]) -> list[Result]:
         if broker_id == self._own_id:
-            return await self._responder.read(queries)
+            return self.mark_removed_records(queries, await self._responder.read(queries))
         with closing(Exchange(self._manager, self._responder, broker_id)) as exchange:
             return await exchange.ask(CompareReplicas(queries))
 
-    async def _search_after(self, ended: Mapping[Replica, Difference]) -> Proofs:
-        """Another history differs at many offsets, and retention or compaction may have removed only the first."""
+    def _begin_search(self, replica: Replica, known: Difference) -> None:
+        peers = (each for each in replica.state.replicas if each != self._own_id)
+        offsets = {each: min(known.offset, known.search_offsets.get(each, known.offset)) for each in peers}
+        self._set(replace(known, search_end=replica.log.log_end_offset, search_offsets=offsets))
+
+    async def search_some(self) -> None:
+        """Compares a further part of the logs whose differences are ending. Call this periodically."""
+        ending = {
+            replica: each
+            for each in self._stored.values()
+            if each.is_ending and (replica := self._manager.find_by_id(each.topic_id, each.partition)) is not None
+        }
+        if not ending:
+            return
+        due = heapq.nsmallest(CHECKS_AT_ONCE, ending, key=lambda each: self._searched_s.get(ending[each].name, 0.0))
+        self._searched_s.update((ending[each].name, self._manager.clock.monotonic()) for each in due)
+        offsets: dict[Replica, dict[int, int]] = {each: {} for each in due}
         proofs: dict[Replica, dict[int, Proof]] = defaultdict(dict)
-        for broker_id, replicas in self._group_by_broker(ended).items():
-            searches = {
-                each: Search([range(ended[each].offset + 1, each.log.high_watermark)], max_bytes=RANGE_BYTES)
-                for each in replicas
-                if broker_id != self._own_id
-            }
+        max_bytes = max(SEARCH_BYTES // len(due), RANGE_BYTES)
+        for broker_id, replicas in self._group_by_broker(due).items():
+            rests = {each: rest for each in replicas if (rest := _find_rest(each, ending[each], broker_id))}
+            ends = {each: min(rest.stop, each.log.high_watermark) for each, rest in rests.items()}
+            searches = {each: Search([range(rests[each].start, ends[each])], max_bytes=max_bytes) for each in rests}
             with closing(Exchange(self._manager, self._responder, broker_id)) as exchange:
                 await exchange.run(searches, self._pace)
             for replica, search in searches.items():
                 if search.proof is not None:
                     proofs[replica][broker_id] = search.proof
-        return proofs
+                if (offset := search.find_next_offset(rests[replica], ends[replica])) is not None:
+                    offsets[replica][broker_id] = offset
+        async with self._lock:
+            current = [each for each in due if not each.is_stopped and self._find(each) == ending[each]]
+            for replica in current:
+                if offsets[replica]:
+                    self._set(replace(ending[replica], search_offsets=offsets[replica]))
+                else:
+                    self._remove(ending[replica])
+            await self._add({each: proofs[each] for each in current if each in proofs})
 
     def _group_by_broker(self, replicas: Iterable[Replica]) -> dict[int, list[Replica]]:
         groups = defaultdict(list)
@@ -198,9 +261,19 @@ class Differences:
         self._is_unsaved = True
         del self._stored[difference.name]
         self._checked_epochs.pop(difference.name, None)
+        self._searched_s.pop(difference.name, None)
 
     async def _save(self) -> None:
         """A write that fails, as on a full disk, is repeated with the next check."""
         if self._is_unsaved:
             self._on_change()
             self._is_unsaved = not await self._history.store()
+
+
+def _find_rest(replica: Replica, ending: Difference, broker_id: int) -> range:
+    """Returns the offsets that are still to be compared with a broker. One that has got its replica later has none."""
+    if ending.search_end is None or broker_id not in ending.search_offsets:
+        return range(0)
+    log = replica.log
+    start_offset = max(ending.search_offsets[broker_id], log.local_start_offset)
+    return range(start_offset, min(ending.search_end, log.log_end_offset))

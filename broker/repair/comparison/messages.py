@@ -61,6 +61,9 @@ class Omission(StrEnum):
     DIFFERENT = "the replicas differ"
 
 
+TEMPORARY_OMISSIONS: Final = frozenset({Omission.UNREACHABLE, Omission.NOT_IN_SYNC})
+
+
 class NotInSync(msgspec.Struct, frozen=True, array_like=True, tag="not in sync", gc=False):
     """The replica is absent, in another leader epoch, or may still have to truncate."""
 
@@ -77,6 +80,10 @@ class Bounds(msgspec.Struct, frozen=True, array_like=True, tag="bounds", gc=Fals
     log_end_offset: int
 
 
+class RemovedRecord(msgspec.Struct, frozen=True, array_like=True, tag="removed", gc=False):
+    """The replica has a difference at that offset, and retention or compaction has removed its record since."""
+
+
 class KeptDigests(msgspec.Struct, frozen=True, array_like=True, tag="kept", gc=False):
     start_offset: int
     clean_offset: int
@@ -84,5 +91,7 @@ class KeptDigests(msgspec.Struct, frozen=True, array_like=True, tag="kept", gc=F
     digests: LogDigests | None
 
 
-Result: TypeAlias = NotInSync | TryLater | Bounds | KeptDigests | RangeDigest | RangeRecords | UnreadableRange
+Result: TypeAlias = (
+    NotInSync | TryLater | Bounds | RemovedRecord | KeptDigests | RangeDigest | RangeRecords | UnreadableRange
+)
 """A reply is a list with one for each query."""

@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
-from broker.repair.comparison.messages import Bounds, Result
+from broker.repair.comparison.messages import Bounds, RemovedRecord, Result
 from storage.damage.digests import DigestLookup, LogDigests
 from storage.damage.range_reader import RangeRecords, RecordHash
 
@@ -83,7 +83,9 @@ def update_hashes(
     known: Mapping[int, int], replicas: Collection[int], offset: int, results: Mapping[int, Result]
 ) -> dict[int, int]:
     """Returns each broker's record at the offset of a difference, after a check. A broker keeps its known one unless it
-    shows another, or shows that it has none, or is no longer among the partition's `replicas`."""
+    shows another, or shows that it has none, or is no longer among the partition's `replicas`.
+
+    A broker whose record was removed keeps its side, until no replica is left that may serve one."""
     hashes = dict(known)
     for broker_id, result in results.items():
         if _lacks_offset(result, offset):
@@ -92,7 +94,16 @@ def update_hashes(
             record = result.records[0]
             if record.is_certain or record.hash in known.values():
                 hashes[broker_id] = record.hash
-    return {broker_id: each for broker_id, each in sorted(hashes.items()) if broker_id in replicas}
+    hashes = {broker_id: each for broker_id, each in sorted(hashes.items()) if broker_id in replicas}
+    return {} if all(isinstance(results.get(each), RemovedRecord) for each in hashes) else hashes
+
+
+def mark_removed(result: Result, offset: int, own_difference: int | None) -> Result:
+    """Returns a replica's answer about the offset of a difference. `own_difference` is the offset of the one that its
+    broker has for this log. Only that broker can tell a removed record from one that a new copy never had."""
+    is_truncated = isinstance(result, Bounds) and offset >= result.log_end_offset
+    is_removed = offset == own_difference and _lacks_offset(result, offset) and not is_truncated
+    return RemovedRecord() if is_removed else result
 
 
 def _lacks_offset(result: Result, offset: int) -> bool:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
-from broker.repair.comparison.messages import Bounds, Omission, QueryKind, Result, TryLater
+from broker.repair.comparison.messages import TEMPORARY_OMISSIONS, Bounds, Omission, QueryKind, Result, TryLater
 from broker.repair.comparison.rules import Proof, find_proof
 from storage.damage.range_reader import RangeDigest, RangeRecords, UnreadableRange
 
@@ -38,14 +38,29 @@ class Search:
         self.equal_bytes = 0
         self.omissions: set[Omission] = set()
         self.proof: Proof | None = None
+        self._resume_offset: int | None = None
+        """Where a later search has to continue, if this one has ended at `max_bytes` or for a temporary reason."""
 
     @property
     def next_read(self) -> Read | None:
         return self._reads[-1] if self._reads else None
 
+    def find_next_offset(self, wanted: range, searched_end: int) -> int | None:
+        """Returns the first of the wanted offsets that is left after a search up to `searched_end`, if any."""
+        if self.proof is not None:
+            return self.proof.offset
+        offset = max(wanted.start, searched_end if self._resume_offset is None else self._resume_offset)
+        return offset if offset < wanted.stop else None
+
     def give_up(self, reason: Omission) -> None:
+        if reason in TEMPORARY_OMISSIONS:
+            self._postpone()
         self._reads.clear()
         self.omissions.add(reason)
+
+    def _postpone(self) -> None:
+        self._resume_offset = self._reads[-1].start_offset if self._reads else None
+        self._reads.clear()
 
     def take(self, own: Result, other: Result) -> None:
         """Takes the results of `next_read`. The own one ends no later than the other."""
@@ -62,8 +77,8 @@ class Search:
             self._skip(read, own if isinstance(other, RangeDigest | RangeRecords) else other)
         if self._mismatches > MISMATCHES_MAX:
             self.give_up(Omission.COMPACTED)
-        elif self._max_bytes is not None and self.equal_bytes >= self._max_bytes:
-            self._reads.clear()
+        elif self._max_bytes is not None and self.equal_bytes >= self._max_bytes and self._reads:
+            self._postpone()
 
     def _continue_at(self, read: Read, offset: int) -> None:
         if read.start_offset < offset < read.end_offset:
@@ -77,6 +92,7 @@ class Search:
             self.omissions.add(Omission.DELETED)
             self._continue_at(read, result.start_offset)
         else:
+            self._reads.append(read)
             self.give_up(Omission.NOT_IN_SYNC)
 
     def _compare_digests(self, own: RangeDigest, other: RangeDigest) -> None:

@@ -12,7 +12,7 @@ import msgspec
 from broker.environment.time_slicing import TimeSlicer, group_by, slices
 from broker.repair.comparison.differences import Differences
 from broker.repair.comparison.exchange import Exchange, Pace
-from broker.repair.comparison.messages import QUERIES_MAX, CompareReplicas, Omission, QueryKind
+from broker.repair.comparison.messages import QUERIES_MAX, TEMPORARY_OMISSIONS, CompareReplicas, Omission, QueryKind
 from broker.repair.comparison.responder import Responder
 from broker.repair.comparison.scrub_pass import PassComparison
 from broker.repair.comparison.search import Search
@@ -24,11 +24,12 @@ from common.backoff import exponential_delay
 from config.node_config import NodeConfig
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.serialization import to_msgpack
+from protocol.ids import TopicPartition, Uuid
 
 RETURN_INTERVAL_S: Final = 1.0
+SEARCH_INTERVAL_S: Final = 1.0
 RETRY_MAX_S: Final = 60.0
 BACKGROUND_BYTES_PER_S: Final = 32 << 20
-_RETRIED: Final = frozenset({Omission.UNREACHABLE, Omission.NOT_IN_SYNC})
 
 
 async def _pace_background(size: int) -> None:
@@ -43,7 +44,7 @@ class ComparisonService:
         self._repairs = repairs
         self._config = config
         self.responder = Responder(manager)
-        self._differences = Differences(manager, self.responder, history, repairs.report, _pace_background)
+        self.differences = Differences(manager, self.responder, history, repairs.report, _pace_background)
         self._failures = 0
         self._retry_s = 0.0
 
@@ -56,19 +57,24 @@ class ComparisonService:
         for query in call.queries:
             replica = self._manager.find_by_id(query.topic_id, query.partition)
             if query.kind is QueryKind.DIFFERENT_RECORD and replica is not None:
-                self._differences.suspect(replica, query.start_offset)
-        return to_msgpack(await self.responder.respond(call))
+                self.differences.suspect(replica, query.start_offset)
+        return to_msgpack(self.differences.mark_removed_records(call.queries, await self.responder.respond(call)))
+
+    def has_difference(self, name: TopicPartition, topic_id: Uuid) -> bool:
+        """Whether this broker's log may have records that another replica lacks, so that it has to stay as it is."""
+        replica = self._manager.find_by_id(topic_id, name.partition)
+        return replica in self._repairs.differences or self.differences.is_known_or_suspected(name, topic_id)
 
     def begin_pass(self, pace: Pace, requested_rate: int | None) -> PassComparison:
         self.responder.forget_deleted_logs()
         interval_s = self._config().barnabas_scrub_interval_ms / 1000
-        return PassComparison(self._manager, self.responder, self._differences, pace, requested_rate, interval_s)
+        return PassComparison(self._manager, self.responder, self.differences, pace, requested_rate, interval_s)
 
     async def check_differences(self) -> None:
         """Call this periodically."""
         for replica, offset in self._repairs.differences.items():
-            self._differences.suspect(replica, offset)
-        await self._differences.check_some()
+            self.differences.suspect(replica, offset)
+        await self.differences.check_some()
 
     async def compare_returned(self) -> None:
         """Compares the last batch that each returned follower has kept with its leader's, once that is committed. After
@@ -111,11 +117,11 @@ class ComparisonService:
                 ends = {each: returned[each] for each in some}
                 searches = {each: Search([range(end - 1, end)], goes_back=True) for each, end in ends.items()}
                 await exchange.run(searches, _pace_background)
-                await self._differences.add(
+                await self.differences.add(
                     {key: {broker_id: each.proof} for key, each in searches.items() if each.proof}
                 )
                 for replica, search in searches.items():
-                    if search.proof is None and search.omissions & _RETRIED:
+                    if search.proof is None and search.omissions & TEMPORARY_OMISSIONS:
                         is_complete = False
                     elif returned[replica] == ends[replica]:
                         del returned[replica]

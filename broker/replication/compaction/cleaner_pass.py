@@ -88,6 +88,7 @@ class CleanerPass:
             or log.truncations != self._truncations
             or not log.config.is_compacted
             or log.needs_repair
+            or self._manager.has_difference(replica.topic_partition, replica.topic_id)
             or replica.topic_partition in self._manager.moves
         )
 

@@ -309,7 +309,7 @@ class LogCleaner:
             ratio = candidate.dirty_ratio
             largest_ratio = max(largest_ratio, ratio)
             longest_delay_ms = max(longest_delay_ms, candidate.delay_ms)
-            if candidate.is_worthwhile and not replica.log.needs_repair and (dirtiest is None or ratio > dirtiest[0]):
+            if candidate.is_worthwhile and (dirtiest is None or ratio > dirtiest[0]) and self._may_change(replica):
                 dirtiest = ratio, replica, found
         self.stats.looked(self._clock.wall_ms(), largest_ratio, longest_delay_ms)
         if dirtiest is None or len(self._passes) >= self._config.log_cleaner_threads:
@@ -319,6 +319,9 @@ class LogCleaner:
         if self._compactor_failure is not None and self._clock.monotonic() < self._compactor_failure.until_s:
             return False
         return self._begin(dirtiest[1], dirtiest[2])
+
+    def _may_change(self, replica: Replica) -> bool:
+        return not (replica.log.needs_repair or self._manager.has_difference(replica.topic_partition, replica.topic_id))
 
     def _is_free(self, replica: Replica) -> bool:
         name = replica.topic_partition

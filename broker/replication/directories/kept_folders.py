@@ -14,7 +14,10 @@ from protocol.extensions.safeguards import Reason
 from storage.directory import LogDirectories
 
 KEPT_FOLDERS_CHECK_S: Final = 10.0
-_STRAY: Final = "the metadata assigns this log to no partition of this broker, so it is neither served nor deleted"
+_STRAY: Final = (
+    "this log was set aside, because it is no replica of this broker or another copy has replaced it; "
+    "it is neither served nor deleted"
+)
 _LEFTOVER: Final = "an earlier copy had left this segment in the log's folder; it is neither served nor deleted"
 
 

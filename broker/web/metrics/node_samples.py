@@ -170,7 +170,7 @@ class NodeSamples:
         for kind in RefusalKind:
             samples.add("barnabas_refusal_problems", problems.count(kind), kind.value)
         scrub = node.broker.scrubber.status()
-        samples.add("barnabas_log_holes", scrub.holes - scrub.differences)
+        samples.add("barnabas_log_holes", scrub.log_holes)
         samples.add("barnabas_log_repairs_total", scrub.repairs)
         samples.add("barnabas_scrub_age_seconds", math.nan if scrub.age_s is None else scrub.age_s)
         if (status := node.cluster_file.status()) is not None:

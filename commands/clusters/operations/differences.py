@@ -10,7 +10,7 @@ from typing import Final
 
 from admin import formats
 from admin.json_lines import json_data
-from admin.replica_sides import Reports, describe_brokers, group_reports
+from admin.replica_sides import ENDING_ADVICE, Reports, describe_brokers, describe_ending, find_ending, group_reports
 from client.client import Client
 from client.errors import ClientError
 from client.replica_differences import ReportedDifferences, describe_differences, read_replica
@@ -52,6 +52,7 @@ def run(options: argparse.Namespace) -> int:
     with client_of(options) as client:
         reported = describe_differences(client)
         reports = select_reports(client, reported, options.names)
+        ending = select_ending(client, reported, options.names)
         for name, (report, *_) in reports.items():
             of_partition: list[Row] = []
             for side in sorted(report.sides):
@@ -60,11 +61,13 @@ def run(options: argparse.Namespace) -> int:
                 except ClientError as error:
                     attempts.fail(f"{name} on {describe_brokers(side)}", error)
             rows += sorted(of_partition, key=lambda row: int(str(row["offset"])))
+    for name, offset in ending.items():
+        warn(f"{describe_ending(name, offset)}; {ENDING_ADVICE}")
     if reports:
         show(rows, _COLUMNS, output_format(options))
-    else:
+    elif not ending:
         note("No difference is known. `barnabas cluster scrub` compares all replicas now.", output_format(options))
-    return FAILED if reports or reported.silent else OK
+    return FAILED if reports or ending or reported.silent else OK
 
 
 def select_reports(client: Client, reported: ReportedDifferences, names: Sequence[str]) -> Reports:
@@ -75,6 +78,11 @@ def select_reports(client: Client, reported: ReportedDifferences, names: Sequenc
         warn(f"replicas are not compared on {describe_brokers(reported.older)} (Apache Kafka or an older release)")
     reports = group_reports(reported.rows)
     return {each: reports[each] for each in partitions_in(client, names) if each in reports} if names else reports
+
+
+def select_ending(client: Client, reported: ReportedDifferences, names: Sequence[str]) -> dict[TopicPartition, int]:
+    ending = find_ending(reported.rows)
+    return {each: ending[each] for each in partitions_in(client, names) if each in ending} if names else ending
 
 
 def _read_side(client: Client, name: TopicPartition, offset: int, side: Sequence[int], count: int) -> Iterator[Row]:

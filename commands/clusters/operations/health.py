@@ -14,6 +14,7 @@ from collections.abc import Collection, Set
 from contextlib import suppress
 from typing import Any, Final
 
+from admin.replica_sides import describe_brokers
 from client.availability.admin_source import BROKER_TIMEOUT_S, MIN_ISR, needed_in_sync, observe_liveness
 from client.broker_status import ask_status, describe_apply_status
 from client.client import ANYONE, Client
@@ -59,12 +60,14 @@ def health(client: Client) -> Row:
     partitions = [each for topic in topics for each in topic.partitions]
     fenced = sorted(each.broker_id for each in brokers(client) if each.is_fenced)
     unreachable = set(failures)
+    scrubs = _ask_scrubbers(client, nodes.keys() - unreachable)
+    differing = sorted(broker for broker, each in scrubs.items() if each.differences)
     counts = {
         "without_leader": sum(each.leader is None for each in partitions),
         "under_min_isr": _count_under_min_isr(client, topics),
         "under_replicated": sum(len(each.isr) < len(each.replicas) for each in partitions),
         "unusable": _count_unusable(client, topics, unreachable),
-        "holes": _count_holes(client, nodes.keys() - unreachable),
+        "holes": sum(each.log_holes for each in scrubs.values()) if scrubs else None,
     }
     disk_full = sorted({each.broker for each in directories if each.is_full})
     offline = [{"broker": each.broker, "directory": each.path} for each in directories if each.error]
@@ -79,7 +82,7 @@ def health(client: Client) -> Row:
     return {
         "is_healthy": is_quorum_healthy
         and not any(each.is_new_cluster for each in files)
-        and not (fenced or unresponsive or disk_full or offline or any(counts.values())),
+        and not (fenced or unresponsive or disk_full or offline or differing or any(counts.values())),
         "brokers": len(nodes),
         "fenced": fenced,
         "unresponsive": unresponsive,
@@ -88,6 +91,7 @@ def health(client: Client) -> Row:
         "hidden_topics": len(find_hidden_topics(client, unlisted)) if directories else None,
         "partitions": len(partitions),
         **counts,
+        "replicas_differ": differing,
         "offline_directories": offline,
         **quorum,
         "cluster_file": file and file.state.value,
@@ -155,13 +159,14 @@ def _count_unusable(client: Client, topics: Collection[Topic], unreachable: Set[
     return count
 
 
-def _count_holes(client: Client, brokers: Collection[int]) -> int | None:
-    """Returns None if no broker tells: Apache Kafka does not, and the user needs DescribeConfigs."""
-    found: list[ScrubStatus] = []
+def _ask_scrubbers(client: Client, brokers: Collection[int]) -> dict[int, ScrubStatus]:
+    """Leaves out the brokers that do not tell: Apache Kafka does not, and the user needs DescribeConfigs."""
+    found: dict[int, ScrubStatus] = {}
     for broker in brokers:
         with client.timeout(BROKER_TIMEOUT_S), suppress(UnreachableError, RefusedError):
-            found += ask_status(client, broker, SCRUB_STATUS_KEY, ScrubStatus)
-    return sum(each.holes for each in found) if found else None
+            for status in ask_status(client, broker, SCRUB_STATUS_KEY, ScrubStatus):
+                found[broker] = status
+    return found
 
 
 def _quorum(client: Client, expected: Set[int]) -> tuple[Row, Set[int]]:
@@ -216,6 +221,8 @@ def sentence(row: Row) -> str:
         if row[key]
     ]
     problems += [f"{pluralize(_count(row, 'holes'), 'hole')} in damaged logs"] if row["holes"] else []
+    if differing := _list(row, "replicas_differ"):
+        problems.append(f"replicas with different records on {describe_brokers(differing)}")
     problems += [] if row["cluster_file"] == ApplyState.APPLIED else _file_state(row)
     return f"not healthy: {', '.join(problems)} ({there}){_unchecked(row)}"
 

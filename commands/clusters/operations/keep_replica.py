@@ -11,15 +11,19 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
+from itertools import islice
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from admin.replica_sides import (
+    ENDING_ADVICE,
     CannotKeepError,
     KeepPlan,
     describe_brokers,
+    describe_ending,
     describe_other_holders,
+    find_ending,
     group_reports,
     plan_keep,
 )
@@ -34,7 +38,7 @@ from client.replica_differences import ReportedDifferences, call_recopy, describ
 from client.topics import Partition, describe_topics
 from commands.clusters.arguments import client_of, output_format
 from commands.clusters.attempts import Attempts
-from commands.clusters.operations.differences import select_reports
+from commands.clusters.operations.differences import select_ending, select_reports
 from commands.terminal.progress import is_watched, progress
 from commands.terminal.questions import confirm, describe_names
 from commands.terminal.rows import Column, Row, note, show
@@ -94,8 +98,12 @@ def run(options: argparse.Namespace) -> int:
         if options.broker not in (known := sorted([*reported.responding, *reported.silent])):
             raise unknown_name_error(str(options.broker), map(str, known), "broker")
         reports = select_reports(client, reported, options.names)
+        ending = select_ending(client, reported, options.names)
         if not reports:
-            note("No difference is known, so nothing is copied.", form)
+            if not options.dry_run:
+                _wait_until_equal(client, ending, attempts)
+            if not attempts.code:
+                note("No difference is known, so nothing is copied.", form)
             return FAILED if reported.silent else attempts.code
         planner = _Planner(client, reported, options.broker)
         works = []
@@ -124,9 +132,7 @@ def run(options: argparse.Namespace) -> int:
             except ClientError as error:
                 attempts.fail(f"{work.name} is unfinished, and the same command continues it", error)
         show(rows, _COLUMNS, form)
-        for name in _wait_until_equal(client, finished):
-            look = command("cluster", "differences", names=(f"{name.topic}:{name.partition}",))
-            attempts.fail(str(name), ClientError(f"a difference is still reported after the copies: see `{look}`"))
+        _wait_until_equal(client, [*finished, *ending], attempts)
     return attempts.code
 
 
@@ -263,11 +269,24 @@ def _follow_copy(client: Client, work: _Work, broker: int, call: RecopyLog) -> R
     return reply
 
 
-def _wait_until_equal(client: Client, names: Collection[TopicPartition]) -> list[TopicPartition]:
-    """Returns the partitions that still differ. The brokers compare them again every few seconds."""
-    until_s = time.monotonic() + client.api_timeout_s
-    while True:
-        left = [each for each in group_reports(describe_differences(client).rows) if each in names]
-        if not left or time.monotonic() >= until_s:
-            return left
+def _wait_until_equal(client: Client, names: Collection[TopicPartition], attempts: Attempts) -> None:
+    """Waits for as long as the brokers' comparison makes progress, and fails the partitions that are not equal then."""
+    rows: list[ReplicaDifference] = []
+    until_s, line_due_s = 0.0, time.monotonic() + LINE_INTERVAL_S
+    while names:
+        reported = describe_differences(client).rows
+        before, rows = rows, [each for each in reported if TopicPartition(each.topic, each.partition) in names]
+        if set(rows) - set(before):
+            until_s = time.monotonic() + client.api_timeout_s
+        if not rows or time.monotonic() >= until_s:
+            break
+        if time.monotonic() >= line_due_s:
+            line_due_s += LINE_INTERVAL_S
+            for name, offset in islice(find_ending(rows).items(), 1):
+                print(f"The brokers have compared {name} up to offset {offset}.", file=sys.stderr)
         time.sleep(RETRY_S)
+    for name, (report, *_) in group_reports(rows).items():
+        look = command("cluster", "differences", names=(f"{name.topic}:{name.partition}",))
+        attempts.fail(str(name), ClientError(f"its replicas still differ, at offset {report.offset}: see `{look}`"))
+    for name, offset in find_ending(rows).items():
+        attempts.fail(str(name), ClientError(f"{describe_ending(name, offset)}; {ENDING_ADVICE}"))

@@ -68,7 +68,7 @@ class _Pass:
             problem = "its pass was interrupted"
         elif problem is None and status.unchecked:
             problem = f"{status.unchecked} of its logs could not be checked"
-        holes = status.holes - status.differences
+        holes = status.log_holes
         result = "damaged" if holes else "differs" if status.differences else "ok" if problem is None else "unknown"
         is_older = status.compared_bytes is None
         return {

@@ -36,6 +36,7 @@ GUARDS = [
         [
             *_of("broker.repair.comparison.rules", "find_comparable_end", "compare_digests", "find_proof"),
             *_of("broker.repair.comparison.rules", "update_hashes", "_lacks_offset", "is_difference"),
+            *_of("broker.repair.comparison.rules", "mark_removed"),
         ],
     ),
     (["storage/damage/test_other_records.py"], _of("storage.damage.other_records", "check_same_records")),

@@ -3,15 +3,22 @@
 import asyncio
 from unittest.mock import patch
 
+import msgspec
 import pytest
 
 from broker.repair.comparison import responder
+from broker.repair.service import SURVEY_INTERVAL_S
 from protocol.errors import ErrorCode
 from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
+from protocol.extensions.recopy_call import RecopyLog, RecopyReply
 from protocol.extensions.safeguards import Reason
 from protocol.ids import uuid_to_string
+from protocol.messages.alter_partition_reassignments import (
+    AlterPartitionReassignmentsRequest,
+    AlterPartitionReassignmentsResponse,
+)
 from protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
-from tests.faults.repair.cluster import VALUES, on_cluster
+from tests.faults.repair.cluster import VALUES, Folder, on_cluster
 from tests.faults.repair.other_records import change_value
 from tests.faults.simulation.clients import TOPIC
 
@@ -46,6 +53,37 @@ async def trim(cluster, offset):
     await asyncio.sleep(2)
 
 
+async def copy_from_leader(cluster, node, offset):
+    leader = cluster.nodes[cluster.partition(TOPIC).leader].node.broker.replicas.find(TOPIC, 0)
+    epoch = {"leader_id": leader.state.leader_id, "leader_epoch": leader.state.leader_epoch}
+    call = msgspec.msgpack.encode(RecopyLog(topic_id=leader.topic_id, partition=0, offset=offset, starts=True, **epoch))
+    copies = cluster.nodes[node].node.broker.requested_copies
+    for _ in range(50):
+        if msgspec.msgpack.decode(await copies.handle(call, has_backup=False), type=RecopyReply).state == "done":
+            return
+        await asyncio.sleep(0.2)
+    raise AssertionError("the copy does not end")
+
+
+async def reassign(cluster, replicas):
+    cls = AlterPartitionReassignmentsRequest
+    topic = cls.ReassignableTopic(name=TOPIC, partitions=[cls.ReassignablePartition(replicas=replicas)])
+    await cluster.ask(cls(timeout_ms=5000, topics=[topic]), 0, AlterPartitionReassignmentsResponse)
+    await cluster.until(lambda: list(cluster.partition(TOPIC).replicas) == replicas)
+
+
+async def fill_with_keys(cluster):
+    """Only the record at offset 2 has a key that is written again."""
+    await cluster.set({})
+    for number, value in enumerate(VALUES[:20]):
+        assert not await cluster.put(b"%d" % (2 if number == 4 else number), value)
+    await asyncio.sleep(2)
+
+
+def list_strays(cluster, node):
+    return [name for name in cluster.nodes[node].disk.list_dir("/data") if name.endswith("-stray")]
+
+
 @on_cluster()
 async def test_a_difference_is_found_stored_and_ends_only_when_the_records_are_equal(cluster):
     await cluster.fill()
@@ -64,6 +102,7 @@ async def test_a_difference_is_found_stored_and_ends_only_when_the_records_are_e
     topic_id = cluster.nodes[1].node.broker.replicas.find(TOPIC, 0).topic_id
     assert (found.topic, found.partition, found.topic_id) == (TOPIC, 0, uuid_to_string(topic_id))
     assert status(cluster, 1).differences == status(cluster, 1).holes == 1
+    assert status(cluster, 1).log_holes == cluster.nodes[1].node.broker.repairs.holes == 0
 
     log = cluster.log(3)
     await cluster.stop(cluster.nodes[3])
@@ -137,6 +176,95 @@ async def test_a_difference_ends_with_its_records_or_its_topic(cluster):
     assert differences(cluster) == [(8, THIRD_DIFFERS)] * 3
     await cluster.ask(DeleteTopicsRequest(topic_names=[TOPIC], timeout_ms=5000), 5, DeleteTopicsResponse)
     await cluster.until(lambda: differences(cluster) == [None] * 3)
+    assert not any(list_strays(cluster, each) for each in cluster.nodes)
+
+
+@extended
+@on_cluster()
+async def test_a_log_with_a_difference_is_not_compacted_until_a_side_is_kept(cluster):
+    await fill_with_keys(cluster)
+    change(cluster, 3, 2)
+    await cluster.scrub()
+    contents = [cluster.folder(each).content() for each in cluster.nodes]
+    await cluster.set({"cleanup.policy": "compact"})
+    await asyncio.sleep(12)
+    assert [cluster.folder(each).content() for each in cluster.nodes] == contents
+    assert differences(cluster) == [(2, THIRD_DIFFERS)] * 3
+    await copy_from_leader(cluster, 3, 2)
+    await cluster.until(lambda: differences(cluster) == [None] * 3)
+    await cluster.until(lambda: not any(VALUES[2] in cluster.folder(each).content() for each in cluster.nodes))
+
+
+@extended
+@pytest.mark.parametrize(("loser", "cause"), [(3, "compaction"), (1, "compaction"), (1, "retention")])
+@on_cluster()
+async def test_a_replica_that_loses_its_record_keeps_its_side_until_a_copy(cluster, loser, cause):
+    await fill_with_keys(cluster)
+    change(cluster, 3, 2)
+    await cluster.scrub()
+    if cause == "compaction":  # As a pass does that was swapping a segment when the difference was found.
+        with patch.object(cluster.nodes[loser].node.broker.replicas, "has_difference", lambda *_: False):
+            await cluster.set({"cleanup.policy": "compact"})
+            await cluster.until(lambda: cluster.log(loser).first_dirty_offset)
+    else:
+        await cluster.stop(cluster.nodes[2])  # It would learn the new start too.
+        await trim(cluster, 3)
+    await asyncio.sleep(12)
+    running = (1, 2, 3) if cause == "compaction" else (1, 3)
+    assert differences(cluster, *running) == [(2, THIRD_DIFFERS)] * len(running)
+    await copy_from_leader(cluster, 3, 2)
+    if cause == "retention":
+        await cluster.boot(2)
+    await cluster.until(lambda: differences(cluster) == [None] * 3)
+
+
+@extended
+@pytest.mark.parametrize("is_stopped", [False, True])
+@on_cluster()
+async def test_a_replica_with_a_difference_is_set_aside_when_it_is_moved_away(cluster, is_stopped):
+    await fill_with_keys(cluster)
+    change(cluster, 3, 2)
+    await cluster.scrub()
+    content = cluster.folder(3).content()
+    if is_stopped:
+        await cluster.stop(cluster.nodes[3])
+    await reassign(cluster, [1, 2])
+    if is_stopped:
+        await cluster.boot(3)
+    await cluster.until(lambda: differences(cluster) == [None] * 3)
+    [stray] = list_strays(cluster, 3)
+    assert Folder(cluster.nodes[3].disk, f"/data/{stray}").content() == content
+    assert cluster.safeguards(3) == {Reason.STRAY_LOG}
+    await asyncio.sleep(SURVEY_INTERVAL_S)  # Broker 2 has yet to check the last report of broker 1.
+    await reassign(cluster, [1])
+    await asyncio.sleep(2)
+    assert not list_strays(cluster, 2)
+
+
+@extended
+@on_cluster()
+async def test_a_difference_ends_only_after_the_rest_of_the_log_is_compared(cluster):
+    await cluster.fill()
+    change(cluster, 3, 1)
+    change(cluster, 2, 28)
+    await cluster.scrub()
+    assert differences(cluster) == [(1, THIRD_DIFFERS)] * 3
+    with (
+        patch("broker.repair.comparison.responder.RANGE_BYTES", 512),
+        patch("broker.repair.comparison.differences.RANGE_BYTES", 512),
+        patch("broker.repair.comparison.differences.SEARCH_BYTES", 512),
+    ):
+        await cluster.stop(cluster.nodes[2])
+        await copy_from_leader(cluster, 3, 1)
+        await asyncio.sleep(15)
+        assert Reason.REPLICAS_DIFFER in cluster.safeguards(1)
+        assert cluster.nodes[1].node.broker.repairs.list_differences()[0].compared_offset == 1
+        cluster.nodes[1].disk.write_back()
+        await cluster.crash(1)
+        await cluster.boot(1)
+        with patch("broker.repair.comparison.service.ComparisonService._compare_last_batches", return_value=True):
+            await cluster.boot(2)
+            await cluster.until(lambda: differences(cluster) == [(28, ((1, 3), (2,)))] * 3)
 
 
 @extended

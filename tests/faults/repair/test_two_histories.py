@@ -231,4 +231,5 @@ async def test_a_scrub_overwrites_no_intact_batch_with_other_records(cluster, nu
     await cluster.scrub()
     assert Reason.REPLICAS_DIFFER in cluster.safeguards(3)
     assert read_values(cluster, 3)[number] == b"old"
-    assert cluster.nodes[3].node.broker.scrubber.status().holes
+    status = cluster.nodes[3].node.broker.scrubber.status()
+    assert status.holes and status.differences == 1

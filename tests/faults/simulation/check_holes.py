@@ -12,6 +12,6 @@ class HoleCheck(Check):
                 self.violation(f"{machine} takes its metadata for damaged")
             if machine.is_started and machine in self.world.brokers:
                 repairs = node.broker.repairs
-                if repairs.repairs or repairs.holes:
+                if repairs.repairs or repairs.holes or repairs.count_differences():
                     holes = [hole for each in all_replicas_of(node) for hole in each.log.holes]
                     self.violation(f"{machine} has found damage: {holes or node.broker.repair_history.content.repairs}")

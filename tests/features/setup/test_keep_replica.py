@@ -82,6 +82,8 @@ def test_either_side_can_be_kept_while_a_producer_writes(nodes, tmp_path):
     third.run("service", "start")
     wait_until(lambda: all(len(each["isr"]) == 3 for topic in describe_topics() for each in topic["partitions"]))
     first.run("cluster", "scrub", code=1)
+    health = first.run("cluster", "health", "--table", code=1).stdout
+    assert "replicas with different records" in health and "hole" not in health
 
     # An internal topic: the coordinator serves the kept records.
     text, (show, _, keep_third) = find_remedies(first)

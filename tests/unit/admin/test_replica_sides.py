@@ -3,6 +3,7 @@
 import re
 
 import pytest
+from msgspec.structs import replace
 
 from admin.diagnosis.finding import Severity
 from admin.diagnosis.findings import findings
@@ -80,6 +81,19 @@ def test_one_finding_names_the_first_offset_and_offers_every_side():
     )
     commands = re.findall(r"`barnabas cluster (.*?) -b ", found.remedy)
     assert commands == ["differences orders:0", "keep-replica 1 orders:0", "keep-replica 3 orders:0"]
+
+
+def test_no_side_is_offered_while_the_rest_of_the_log_is_compared():
+    snapshot = healthy()
+    for broker in snapshot.brokers:
+        broker.store_status(DIFFERENCES, [replace(report("12|3"), compared_offset=70 + broker.id)])
+        broker.safeguards.append(Safeguard(reason="replicas-differ", subject="orders-0", detail="why"))
+    [found] = findings(snapshot)
+    assert found.kind == "replicas-differ" and "from offset 71 on have not been compared" in found.text
+    assert "keep-replica" not in found.remedy
+    snapshot.brokers[2].store_status(DIFFERENCES, [report("13|2", offset=90)])
+    [found] = findings(snapshot)
+    assert "has different records at offset 90" in found.text
 
 
 def test_a_difference_without_sides_is_still_reported():

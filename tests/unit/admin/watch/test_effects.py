@@ -7,6 +7,8 @@ from admin.diagnosis.snapshot import Outcome, Probe
 from admin.watch.checks import evaluate_snapshot
 from admin.watch.tracker import ProblemTracker
 from protocol.extensions.node_health import DiskHealth, HealthReport, HealthStatus, ListenerHealth, ListenerRole
+from protocol.extensions.node_status import DIFFERENCES
+from protocol.extensions.replica_differences import ReplicaDifference
 from tests.unit.admin.diagnosis.healthy import healthy
 
 
@@ -63,6 +65,11 @@ def close_port(snapshot):
     snapshot.brokers[2].probe.outcome = Outcome.TIMEOUT
 
 
+def differ(snapshot):
+    row = ReplicaDifference(topic="orders", partition=0, topic_id="id", offset=4, sides=((1, 2), (3,)))
+    snapshot.brokers[0].store_status(DIFFERENCES, [row])
+
+
 def break_queue(snapshot):
     snapshot.dead_letter_problems["@all"] = "its topic is missing"
 
@@ -79,6 +86,7 @@ def break_queue(snapshot):
         ((slow_down, hand_over), "the disk of host3 is slow; applications continue", "disk-slow"),
         ((close_port, hand_over), "a port of host3 is closed; applications continue", "listener-unreachable"),
         ((fence, hand_over, break_queue), "host3 is down and a queue loses dead letters", "broker-fenced"),
+        ((differ,), "replicas have different records; applications continue", "replicas-differ"),
     ],
 )
 def test_the_beginning_of_a_message(faults, effect, first):

@@ -4,13 +4,14 @@ from struct import pack
 
 import pytest
 
-from broker.repair.comparison.messages import Bounds, NotInSync, Omission, QueryKind, TryLater
+from broker.repair.comparison.messages import Bounds, NotInSync, Omission, QueryKind, RemovedRecord, TryLater
 from broker.repair.comparison.rules import (
     ReplicaFacts,
     compare_digests,
     find_comparable_end,
     find_proof,
     is_difference,
+    mark_removed,
     update_hashes,
 )
 from broker.repair.comparison.search import Search
@@ -97,6 +98,7 @@ KNOWN = {1: 100, 2: 100, 3: 300}
         (has(400, False), 300),
         (NotInSync(), 300),
         (TryLater(), 300),
+        (RemovedRecord(), 300),
         (UnreadableRange(9), 300),
         (Bounds(5, 5, 6), 300),
         (Bounds(6, 9, 9), None),
@@ -113,6 +115,23 @@ def test_a_broker_leaves_its_side_only_on_evidence(result, expected):
 def test_an_unreachable_replica_stays_and_a_removed_one_goes():
     assert update_hashes(KNOWN, [1, 2, 3], 5, {1: has(100), 2: has(100)}) == KNOWN
     assert update_hashes(KNOWN, [1, 2, 4], 5, {4: has(100)}) == {1: 100, 2: 100, 4: 100}
+
+
+def test_a_removed_record_counts_until_no_replica_may_serve_one():
+    removed = dict.fromkeys([1, 3], RemovedRecord())
+    assert update_hashes(KNOWN, [1, 2, 3], 5, removed) == KNOWN
+    assert update_hashes(KNOWN, [1, 2, 3], 5, removed | {2: has(100)}) == KNOWN
+    assert update_hashes(KNOWN, [1, 2, 3], 5, removed | {2: RemovedRecord()}) == {}
+    assert update_hashes(KNOWN, [1, 2, 3], 5, removed | {2: Bounds(6, 9, 9)}) == {}
+    assert update_hashes(KNOWN, [1, 3], 5, removed) == {}
+
+
+def test_only_a_broker_with_that_difference_says_that_its_record_was_removed():
+    for result in (Bounds(6, 6, 6), RangeRecords(5, 6, [])):
+        assert mark_removed(result, 5, 5) == RemovedRecord()
+        assert mark_removed(result, 5, None) == mark_removed(result, 5, 4) == result
+    for result in (Bounds(0, 5, 5), Bounds(0, 4, 4), Bounds(5, 5, 6), has(300), NotInSync()):
+        assert mark_removed(result, 5, 5) == result
 
 
 def test_a_broker_without_the_record_reports_nothing():
@@ -165,3 +184,20 @@ def test_a_search_skips_what_a_side_lacks():
     search.take(NotInSync(), RangeDigest(20, 30, 1, 5, 20))
     assert search.next_read is None and search.proof is None and not search.equal_bytes
     assert search.omissions == {Omission.DELETED, Omission.DAMAGED, Omission.NOT_IN_SYNC}
+    assert search.find_next_offset(range(100), 100) == 20
+
+
+def test_a_search_tells_where_the_next_one_continues():
+    def find_next(other, searched_end=100, **limit):
+        search = Search([range(10, 50), range(50, searched_end)], **limit)
+        run(search, "a" * 100, other)
+        return search.find_next_offset(range(10, 100), searched_end)
+
+    assert find_next("a" * 100) is None
+    assert find_next("a" * 100, max_bytes=1) == 50
+    assert find_next("a" * 100, searched_end=90) == 90
+    assert find_next("a" * 99 + "x") == 99
+    for reason, expected in ((Omission.UNREACHABLE, 10), (Omission.UNSUPPORTED, None)):
+        search = Search([range(10, 100)])
+        search.give_up(reason)
+        assert search.find_next_offset(range(10, 100), 100) == expected
