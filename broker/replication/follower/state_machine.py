@@ -348,9 +348,9 @@ class FetcherStateMachine:
         """Partitions that need a truncation or an offset lookup."""
         self._lagging: dict[FetchKey, None] = {}
         """Partitions that a quota may hold back."""
-        self._compared: set[FetchKey] = set()
-        """Partitions whose comparison has dropped a high watermark. They leave the session for one request, because the
-        leader repeats it only for a new partition."""
+        self._reentering: set[FetchKey] = set()
+        """Partitions that may have missed a high watermark, during a comparison or before they were added again. They
+        leave the session for one request, because the leader repeats it only for a new partition."""
         self.session = FollowerSession()
 
     def __len__(self) -> int:
@@ -381,6 +381,8 @@ class FetcherStateMachine:
             return False
         self.remove(key)
         state = self._states[key] = FetchState(replica, leader_epoch, is_awaited=is_in_sync)
+        if key in self.session.asked:
+            self._reentering.add(key)
         if not is_in_sync:
             state.is_returning = True
             self._lagging[key] = None
@@ -473,14 +475,14 @@ class FetcherStateMachine:
         forgotten: list[FetchKey] = []
         for key in self._states if is_full else self._changed:
             state, known = self._states.get(key), asked.get(key)
-            if known is not None and key in self._compared:
+            if known is not None and key in self._reentering:
                 forgotten.append(key)
             elif state is not None and self._is_ready(state):
                 (listed if known is not None and known.leader_epoch == state.leader_epoch else new).append(state)
             elif known is not None:
                 forgotten.append(key)
         if not (listed or new) and len(forgotten) == len(asked):
-            if self._compared.isdisjoint(forgotten):
+            if self._reentering.isdisjoint(forgotten):
                 return None
             self.session.failed()  # A session cannot be empty.
             return self.next_fetch(now_s)
@@ -488,9 +490,9 @@ class FetcherStateMachine:
         listed += new if self.session.is_refused or len(new) <= NAMED_AT_ONCE else _choose_first(new)
         wanted = {state.key: self._ask(state) for state in listed}
         self._changed = {state.key: None for state in new if state.key not in wanted}
-        if self._compared:
-            self._changed.update((key, None) for key in forgotten if key in self._compared)
-            self._compared.clear()
+        if self._reentering:
+            self._changed.update((key, None) for key in forgotten if key in self._reentering)
+            self._reentering.clear()
         return self.session.begin(wanted, forgotten)
 
     def _end_pauses(self, now_s: float) -> None:
@@ -661,7 +663,7 @@ class FetcherStateMachine:
             state.truncate(Truncation(state.offset))
         else:
             state.unconfirmed = None
-            self._compared.add(state.key)
+            self._reentering.add(state.key)
             state.resume()
         self._touch(state)
 

@@ -245,6 +245,21 @@ def test_a_compared_partition_enters_the_session_again_and_the_others_stay() -> 
     assert set(asked(request)) == {compared.key} and request.session_epoch == 2
 
 
+@pytest.mark.parametrize("epochs_later", [0, 1])
+def test_a_partition_that_is_added_again_gets_its_high_watermark_again(epochs_later: int) -> None:
+    """The leader may have sent it while the partition was not fetched, and an idle one gets no other."""
+    returned, _ = replicas = FakeReplica(), FakeReplica(partition=1)
+    fetcher = made(*replicas)
+    join_session(fetcher, replicas)
+    leader_epoch = next(iter(fetcher)).leader_epoch
+    fetcher.remove(returned.key)
+    fetcher.add(returned, leader_epoch + epochs_later, is_in_sync=True)
+    request = fetcher.next_fetch(0.0)
+    assert (asked(request), forgotten(request), fetcher.has_news) == ({}, {returned.key}, True)
+    take(fetcher, answer())
+    assert set(asked(fetcher.next_fetch(0.0))) == {returned.key}
+
+
 def test_without_a_session_all_are_named_each_time(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(state_machine, "NAMED_AT_ONCE", 2)
     replicas = [FakeReplica(partition=each) for each in range(5)]
