@@ -10,7 +10,7 @@ import argparse
 import sys
 import time
 from collections import Counter
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Final, NamedTuple
 
@@ -100,7 +100,10 @@ def run(options: argparse.Namespace) -> int:
         reports = select_reports(client, reported, options.names)
         ending = select_ending(client, reported, options.names)
         if not reports:
-            if not options.dry_run:
+            if options.dry_run:
+                for name, offset in ending.items():
+                    note(f"{describe_ending(name, offset)}.", form)
+            else:
                 _wait_until_equal(client, ending, attempts)
             if not attempts.code:
                 note("No difference is known, so nothing is copied.", form)
@@ -123,16 +126,16 @@ def run(options: argparse.Namespace) -> int:
         which = describe_names([str(each.name) for each in works], "partition")
         confirm(f"Keep the records of broker {options.broker} in {which}, and set the other logs aside?", options.yes)
         rows: list[Row] = []
-        finished = []
+        finished = {}
         for work in works:
             try:
                 for row in _keep(client, work):
                     rows.append(row)
-                finished.append(work.name)
+                finished[work.name] = work.plan.offset
             except ClientError as error:
                 attempts.fail(f"{work.name} is unfinished, and the same command continues it", error)
         show(rows, _COLUMNS, form)
-        _wait_until_equal(client, [*finished, *ending], attempts)
+        _wait_until_equal(client, ending | finished, attempts)
     return attempts.code
 
 
@@ -269,16 +272,18 @@ def _follow_copy(client: Client, work: _Work, broker: int, call: RecopyLog) -> R
     return reply
 
 
-def _wait_until_equal(client: Client, names: Collection[TopicPartition], attempts: Attempts) -> None:
-    """Waits for as long as the brokers' comparison makes progress, and fails the partitions that are not equal then."""
+def _wait_until_equal(client: Client, resolved: Mapping[TopicPartition, int], attempts: Attempts) -> None:
+    """Waits for as long as the brokers' comparison makes progress, and fails the partitions that are not equal then.
+    `resolved` has the offsets whose reports may be outdated. A difference after such an offset is a new one."""
     rows: list[ReplicaDifference] = []
     until_s, line_due_s = 0.0, time.monotonic() + LINE_INTERVAL_S
-    while names:
+    while resolved:
         reported = describe_differences(client).rows
-        before, rows = rows, [each for each in reported if TopicPartition(each.topic, each.partition) in names]
+        before, rows = rows, [each for each in reported if TopicPartition(each.topic, each.partition) in resolved]
         if set(rows) - set(before):
             until_s = time.monotonic() + client.api_timeout_s
-        if not rows or time.monotonic() >= until_s:
+        differing = {name for name, found in group_reports(rows).items() if found[-1].offset > resolved[name]}
+        if all((each.topic, each.partition) in differing for each in rows) or time.monotonic() >= until_s:
             break
         if time.monotonic() >= line_due_s:
             line_due_s += LINE_INTERVAL_S

@@ -67,5 +67,6 @@ def test_it_waits_while_the_rest_of_the_log_is_compared(monkeypatch, capsys, las
     monkeypatch.setattr(keep_replica, "time", clock)
     monkeypatch.setattr(keep_replica, "describe_differences", lambda client: SimpleNamespace(rows=next(polls, last)))
     attempts = Attempts()
-    keep_replica._wait_until_equal(SimpleNamespace(api_timeout_s=10), [NAME], attempts)
+    keep_replica._wait_until_equal(SimpleNamespace(api_timeout_s=10), {NAME: 5}, attempts)
     assert attempts.code == code and words in capsys.readouterr().err
+    assert (clock.now > 90) == (last == [report(compared_offset=90)])  # Only a stuck comparison is worth the timeout.
