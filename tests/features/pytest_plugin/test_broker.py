@@ -94,7 +94,7 @@ def test_members_share_a_topic_and_go_on_after_a_reset(broker: Broker, protocol:
     def are_done() -> bool:
         messages = [member.poll(0.05) for member in members]
         read.extend(each.value() for each in messages if each is not None and each.error() is None)
-        return len(read) >= 2 and all(len(member.assignment()) == 1 for member in members)
+        return read.count(value.encode()) >= 2 and all(len(member.assignment()) == 1 for member in members)
 
     for value in ("before", "after"):
         broker.reset()
@@ -104,7 +104,9 @@ def test_members_share_a_topic_and_go_on_after_a_reset(broker: Broker, protocol:
         for member in members:
             member.subscribe(["orders"])
         wait_until(are_done, "a partition for each")
-        assert read == [value.encode()] * 2
+        # A client can still hand out a record that it has fetched before the reset, so the broker is asked too.
+        assert read.count(value.encode()) == 2
+        assert [each.value for each in broker.records("orders")] == [value.encode()] * 2
         read.clear()
         broker.wait_until_consumed("orders", "g")
     for member in members:
