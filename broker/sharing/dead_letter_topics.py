@@ -92,6 +92,7 @@ def _check(code: ErrorCode, problem: str) -> None:
     if code == ErrorCode.NONE:
         return
     message = f"{problem} ({code.name})"
-    if code.retriable:
+    # A letter has this node's present time, so a refused timestamp only means that the nodes' clocks differ.
+    if code.retriable or code == ErrorCode.INVALID_TIMESTAMP:
         raise ApiError(code, message)
     raise RefusedBatchError(message) if code in _CONTENT_ERRORS else UnusableTopicError(message)

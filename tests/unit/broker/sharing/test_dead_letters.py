@@ -9,12 +9,14 @@ from unittest.mock import Mock
 import pytest
 
 from broker.coordinator.share_state.values import StateBatch
+from broker.replication.leader.internal_producer import InternalProducer
 from broker.sharing import original_records
 from broker.sharing.dead_letters import TOO_LARGE
 from broker.sharing.in_flight import ACCEPT, REJECT, RELEASE
 from broker.sharing.original_records import GONE
 from config.dead_letters import VALUE_MISSING
 from config.definition import ConfigError
+from protocol.errors import ApiError, ErrorCode
 from protocol.records.batch import iter_batches
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
@@ -109,6 +111,25 @@ async def test_a_letter_that_is_refused_costs_no_other(
         await finished(node, 250)
     assert [each.key for each in letters(node)] == [key for key in keys if key]
     assert node.services.sharing.counters.dead_letters_failed == 2 and "1 from offset 2 on" in caplog.text
+
+
+async def test_a_letter_waits_while_the_clock_of_its_leader_is_behind(
+    node: MiniNode, client: WireClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    refusals, write = [ApiError(ErrorCode.INVALID_TIMESTAMP)], InternalProducer.produce
+
+    async def refuse_once(*arguments):
+        if refusals:
+            raise refusals.pop()
+        await write(*arguments)
+
+    monkeypatch.setattr(InternalProducer, "produce", refuse_once)
+    await produce(client, "t", batch(b"a"))
+    async with member_of(node, "a") as member:
+        await member.fetch()
+        await member.acknowledge((0, 0, REJECT))
+        await finished(node, 1)
+    assert len(letters(node)) == 1 and not (refusals or node.services.sharing.counters.dead_letters_failed)
 
 
 async def test_a_batch_is_decoded_once_for_all_its_letters(
