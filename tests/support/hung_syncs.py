@@ -5,9 +5,12 @@ each call a thread. Only the loop or one such thread runs at a time, which keeps
 """
 
 import contextvars
+import re
 import threading
 
 from storage.segment import LOG
+
+_IN_PARTITION = re.compile(r"-\d+(\.[^/]*)?/[^/]+$")
 
 
 class _Call(threading.Thread):
@@ -50,8 +53,8 @@ class _Call(threading.Thread):
 
 
 class HungSyncs:
-    """From now on, the syncs of segments and folders below `path` hang. Those of small files pass, because their
-    threads hold locks for which the shared loop may wait."""
+    """From now on, the syncs below `path` hang. Those of a partition's small files pass, because their threads hold
+    locks for which the shared loop may wait. Each that passes makes the disk look busy instead of hung."""
 
     def __init__(self, machine, path="/"):
         self._machine = machine
@@ -64,7 +67,8 @@ class HungSyncs:
 
     def _on_step(self, operation, path):
         call = threading.current_thread()
-        is_sync = operation == "sync_dir" or (operation == "sync" and path.endswith(LOG))
+        may_hang = path.endswith(LOG) or not _IN_PARTITION.search(path)
+        is_sync = operation == "sync_dir" or (operation == "sync" and may_hang)
         if is_sync and path.startswith(self._path) and isinstance(call, _Call):
             self._paused.append((self._machine.life, call))
             call.pause()

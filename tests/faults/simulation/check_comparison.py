@@ -14,10 +14,16 @@ SCHEDULED_SHARE = 0.2
 """The other seeds request a scrub, because waiting for the next one takes more CPU time."""
 
 
+def _is_about(difference, planted):
+    *place, node = planted
+    return [difference.topic, difference.partition, difference.offset] == place and (node,) in difference.sides
+
+
 class ComparisonCheck(Check):
     """It also serves `PowerWorld`."""
 
-    _is_planted = False
+    _planted = ()
+    """The topic, partition, offset and node of each planted difference."""
 
     @contextmanager
     def listening(self):
@@ -25,7 +31,7 @@ class ComparisonCheck(Check):
         take, store, counts = Search.take, Differences._set, self.world.counts
 
         def storing(differences, difference):
-            if not self._is_planted:
+            if not self._planted:
                 self.violation(f"{differences._own_id} reports {difference.describe()}")
             store(differences, difference)
 
@@ -56,7 +62,7 @@ class ComparisonCheck(Check):
         while (choice := self._choose_record(rng)) is not None:
             machine, replica, offset = choice
             self.world.say(f"{machine} gets another record at {offset} of {replica.topic_partition}")
-            self._is_planted = True
+            self._planted += ((*replica.topic_partition, offset, machine.id),)
             change_value(machine.disk, replica.log, offset)
             if await self._expect_report(machine, replica, offset, is_requested=rng.random() >= SCHEDULED_SHARE):
                 self.world.counts["planted differences"] += 1
@@ -68,16 +74,15 @@ class ComparisonCheck(Check):
         if is_requested:
             for each, _ in running(world.brokers):
                 each.scrub()
-        while not (found := self._list_differences()):
+        while not any(_is_about(each, self._planted[-1]) for _, each in self._list_differences()):
             if offset not in self._find_comparable(replica):
                 return False
             if world.loop.now > end_s:
                 self.violation(f"nobody reports {offset} of {replica.topic_partition} on {machine}")
                 break
             await world.sleep(0.1)
-        for reporter, each in found:
-            is_right = (each.topic, each.partition, each.offset) == (*replica.topic_partition, offset)
-            if not is_right or (machine.id,) not in each.sides:
+        for reporter, each in self._list_differences():
+            if not any(_is_about(each, planted) for planted in self._planted):
                 self.violation(f"{reporter} reports {each}, not {offset} of {replica.topic_partition} on {machine}")
         return True
 
@@ -99,6 +104,8 @@ class ComparisonCheck(Check):
     def _choose_record(self, rng):
         replicas = [(machine, each) for machine, node in running(self.world.brokers) for each in all_replicas_of(node)]
         for machine, replica in rng.sample(replicas, len(replicas)):
+            if any(each[:2] == replica.topic_partition for each in self._planted):
+                continue  # A partition reports only its first difference.
             offsets = self._find_comparable(replica)
             batches = [
                 batch
