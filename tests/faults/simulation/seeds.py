@@ -57,6 +57,7 @@ FIXED: Final = (
 
 REGRESSIONS: Final[dict[int, str]] = {
     43: "a transaction index counted as damaged, because a crash had left the cleaner's checkpoint behind",
+    241: "a follower's disk filled up just after it had rolled beyond a gap, and the node stopped",
     2766: "a topic created while its leader's disk was full stayed without a log there",
     6122: "a copier, fenced in the end by what its dead predecessor had sent, was followed by nobody",
     7033: "a timer of a coordinator whose log had gone with its directory failed",

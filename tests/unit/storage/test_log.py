@@ -153,6 +153,22 @@ class TestFailedAppend:
         assert offsets(log)[-1] == (before, before + 9)
         assert len(log.segments) == 2
 
+    def test_full_disk_after_a_roll_beyond_a_gap(self) -> None:
+        """A follower of a compacted log names the new segment after a batch that it then cannot write."""
+        files = MemoryFiles()
+        log = new_log(SMALL, files)
+        while log.size_bytes < 900:
+            append(log, batch(2))
+        first_offset = log.log_end_offset + 5
+        later = batch(10, offset=first_offset, leader_epoch=5)
+        files.fail("write", errno.ENOSPC, path=f"{first_offset}.log")
+        with pytest.raises(DiskFullError):
+            log.append_as_follower(later, leader_epoch=5, now_ms=NOW)
+        log.check_invariants()
+        assert log.log_end_offset == log.active.base_offset == first_offset
+        log.append_as_follower(later, leader_epoch=5, now_ms=NOW)
+        assert offsets(log)[-1] == (first_offset, first_offset + 9) and len(log.segments) == 2
+
     def test_no_descriptors_left(self) -> None:
         files = MemoryFiles()
         log = new_log(SMALL, files)
