@@ -46,6 +46,7 @@ COUNTED: Final = {
     "restored_clusters": "restored clusters",
     "clean_stops": "clean stops",
     "expired_objects": "expired objects",
+    "planted_differences": "planted differences",
 }
 """The numeric fields of a line, and their names in `Result.counts`."""
 Line = dict[str, Any]
