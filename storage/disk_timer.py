@@ -40,7 +40,7 @@ class DiskTimer:
         """When each sync ended, and its duration. A NamedTuple would cost every synced write another call."""
         self._longest = -math.inf, 0.0
         self.oldest_native_sync_s: Callable[[], float] | None = None
-        """Returns the age of the oldest sync that runs outside Python. Whoever starts those also calls `add_sync`."""
+        """Returns the age of the oldest sync that runs outside Python. Its owner also calls `add_sync`."""
 
     def time_write(self, write: Callable[[], T]) -> T:
         """A write may contain syncs. Each of them restarts its time."""

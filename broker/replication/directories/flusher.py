@@ -100,9 +100,9 @@ class Flusher:
         for replica, up_to in waiting.items():
             if replica.is_catching_up:
                 queue.catching_up[replica] = None if replica in queue.catching_up else up_to
-            elif (job := self._begin_flush(queue, replica, up_to)) is not None and not self._fast_path.try_start(
-                replica, job
-            ):
+                continue
+            job = self._begin_flush(queue, replica, up_to)
+            if job is not None and not self._fast_path.try_start(replica, job):
                 (simple if job.only_syncs_batches else writing).append((replica, job))
         if not (simple or writing or queue.catching_up):
             return
@@ -200,12 +200,10 @@ class Flusher:
 
     def _on_result(self, replica: Replica, job: FlushJob, error: Exception | None, duration_s: float) -> None:
         self.durations.add(duration_s)
-        if error is not None:
-            self._on_failed(replica, job, error)
-        elif replica.writes is None:
-            self._take_back(replica, job)
-        else:
+        if error is None:
             replica.when_idle(partial(self._take_back, replica, job))
+        else:
+            self._on_failed(replica, job, error)
 
     def _on_failed(self, replica: Replica, job: FlushJob, error: Exception) -> None:
         log = replica.log
