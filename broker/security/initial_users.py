@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 
 from broker.environment.environment import Random
 from broker.metadata.image import MetadataImage
+from broker.security.scram_arguments import build_credential_record
 from config.node_config import NodeConfig
 from config.scram_users import SCRAM_USERS_KEY, initial_scram_users
 from protocol.metadata.security import UserScramCredentialRecord
@@ -21,15 +22,8 @@ def credential_records(passwords: Mapping[str, str], random: Random) -> Iterator
     for name, password in passwords.items():
         for mechanism in MECHANISMS.values():
             salt = as_text(random.uuid()).encode()
-            keys = keys_of(mechanism, salted_password(mechanism, password, salt, MIN_ITERATIONS))
-            yield UserScramCredentialRecord(
-                name=name,
-                mechanism=mechanism.type,
-                salt=salt,
-                stored_key=keys.stored_key,
-                server_key=keys.server_key,
-                iterations=MIN_ITERATIONS,
-            )
+            salted = salted_password(mechanism, password, salt, MIN_ITERATIONS)
+            yield build_credential_record(name, mechanism, salt, salted, MIN_ITERATIONS)
 
 
 def warn_of_other_passwords(config: NodeConfig, image: MetadataImage) -> None:

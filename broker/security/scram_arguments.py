@@ -14,7 +14,15 @@ from base64 import b64decode
 from typing import Final
 
 from protocol.metadata.security import UserScramCredentialRecord
-from protocol.sasl.scram import MAX_ITERATIONS, MECHANISMS, MIN_ITERATIONS, as_text, keys_of, salted_password
+from protocol.sasl.scram import (
+    MAX_ITERATIONS,
+    MECHANISMS,
+    MIN_ITERATIONS,
+    ScramMechanism,
+    as_text,
+    keys_of,
+    salted_password,
+)
 
 _KNOWN: Final = frozenset({"name", "password", "iterations", "salt", "saltedpassword"})
 
@@ -46,9 +54,15 @@ def credential_record(text: str, random_bytes: bytes) -> UserScramCredentialReco
         salted = _decode_base64("saltedpassword", values["saltedpassword"])
     if hmac.compare_digest(salted, salted_password(mechanism, "", salt, iterations)):
         raise ScramArgumentError("the password is empty")
+    return build_credential_record(values["name"], mechanism, salt, salted, iterations)
+
+
+def build_credential_record(
+    name: str, mechanism: ScramMechanism, salt: bytes, salted: bytes, iterations: int
+) -> UserScramCredentialRecord:
     keys = keys_of(mechanism, salted)
     return UserScramCredentialRecord(
-        name=values["name"],
+        name=name,
         mechanism=mechanism.type,
         salt=salt,
         stored_key=keys.stored_key,
