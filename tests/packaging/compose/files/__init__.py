@@ -25,12 +25,13 @@ from pathlib import Path
 from typing import Any
 
 import yaml
-from confluent_kafka.admin import AdminClient
 
+from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from tests.packaging.compose.companions import companion
 from tests.packaging.compose.engine import IMAGE, Check, CheckError, Project, wait_for
 from tests.packaging.compose.files.companion_services import connect_works, manager_works, registry_works
 from tests.packaging.compose.records import through_host, through_inside
+from tests.support import wire
 from tests.support.ports import free_ports
 
 HERE = Path(__file__).parent
@@ -69,9 +70,10 @@ def _reach(project: Project, file: dict[str, Any], reach: dict[str, Any]) -> str
     seen = []
     if told := reach.get("told"):
         published = project.compose("port", kafka_services(file)[0], told.rpartition(":")[2]).strip()
-        brokers = AdminClient({"bootstrap.servers": published}).list_topics(timeout=30).brokers.values()
+        # A client library would follow the answer, to whatever has that address on this machine.
+        brokers = wire.ask(published, MetadataRequest(topics=[]), 9, MetadataResponse).brokers
         if [f"{each.host}:{each.port}" for each in brokers] != [told]:
-            raise CheckError(f"clients are told {list(brokers)}, not {told}")
+            raise CheckError(f"clients are told {brokers}, not {told}")
         seen.append(f"clients are told {told}")
     if host := reach.get("host"):
         through_host(host)
