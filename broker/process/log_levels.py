@@ -6,16 +6,17 @@ import argparse
 from collections.abc import Mapping
 
 from broker.environment.logs import LEVEL_VARIABLE, parse_levels
+from config.log_variables import LOG_LEVEL_KEY
 from config.node_config import NodeConfig
 
 
 def configured_levels(config: NodeConfig, options: argparse.Namespace, environ: Mapping[str, str]) -> dict[str, int]:
     """Returns the level of each subsystem. Raises ConfigError."""
     texts = [environ.get(LEVEL_VARIABLE, ""), *config.barnabas_log_level]
-    if not any(each.startswith("barnabas.log.level=") for each in options.override):
+    if not any(each.startswith(f"{LOG_LEVEL_KEY}=") for each in options.override):
         texts.reverse()  # The variable overrides the file.
     return parse_levels([*texts, *options.log_level])
 
 
 def has_configured_levels(config: NodeConfig, options: argparse.Namespace, environ: Mapping[str, str]) -> bool:
-    return bool(options.log_level or environ.get(LEVEL_VARIABLE, "").strip() or "barnabas.log.level" in config.original)
+    return bool(options.log_level or environ.get(LEVEL_VARIABLE, "").strip() or LOG_LEVEL_KEY in config.original)

@@ -34,6 +34,7 @@ GENERATED_HEADER: Final = "# Written by barnabas"
 SERVERS: Final = "bootstrap.servers"
 DEFAULT_PORT: Final = 9092
 DEFAULT_BOOTSTRAP: Final = f"localhost:{DEFAULT_PORT}"
+DEFAULT_ADDRESSES: Final = (DEFAULT_BOOTSTRAP, f"127.0.0.1:{DEFAULT_PORT}")
 _HOST_ALONE: Final = re.compile(r"(?!\d+$)(\w+://)?([\w.-]+|\[[\w.:%-]+\])", re.ASCII)
 
 
@@ -67,7 +68,7 @@ class Target(NamedTuple):
         """Whether this is the node that a plain `barnabas serve` starts, and no saved connection suggests another."""
         if self.config is not None or self.hint is not None:
             return False
-        return self.bootstrap() in (DEFAULT_BOOTSTRAP, f"127.0.0.1:{DEFAULT_PORT}")
+        return self.bootstrap() in DEFAULT_ADDRESSES
 
     def properties(self) -> dict[str, str]:
         return client_properties(*filter(None, [self.config]), servers=self.bootstrap())

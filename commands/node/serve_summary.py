@@ -16,7 +16,7 @@ from typing import Final
 
 from broker.process.log_levels import has_configured_levels
 from client.errors import ClientError
-from commands.connecting.target import resolve_target
+from commands.connecting.target import DEFAULT_ADDRESSES, resolve_target
 from common.escaping import escape
 from config.listeners import ANY_ADDRESS, Endpoint, HostPort
 from config.node_config import NodeConfig
@@ -25,7 +25,6 @@ from storage.checkpoints import META_PROPERTIES
 
 _LOGGERS_OF_CHANGES: Final = ("restore.automatic", "broker.process.cluster_file")
 """Their INFO lines stay, because they say what the start does to the user's data."""
-_DEFAULT_ADDRESS: Final = "127.0.0.1:9092"
 
 
 def wants_summary(config: NodeConfig, options: argparse.Namespace, environ: Mapping[str, str]) -> bool:
@@ -113,6 +112,6 @@ def _local_address(endpoint: Endpoint) -> str:
 def _is_default_target(address: str) -> bool:
     """Whether a command without -b reaches this node. A profile or a variable may lead it to another cluster."""
     try:
-        return address == _DEFAULT_ADDRESS and resolve_target().is_default_node
+        return address in DEFAULT_ADDRESSES and resolve_target().is_default_node
     except ClientError:
         return False
