@@ -147,7 +147,8 @@ UNDONE = [b"undone 1", b"undone 2"]
 class OpenTransactions:
     """Each broker in turn ends the transactions that the previous one left open, and begins another."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, is_clean: bool) -> None:
+        self._is_clean = is_clean
         self._before: dict[str, Any] = {}
         self._between: list[bytes] = []
         self._next: Producer = {}
@@ -164,7 +165,12 @@ class OpenTransactions:
     def go_on(self, broker: Broker) -> None:
         asked, topic, left, held = TransactionClient(broker), self._topic, self._left, self._held
         asked.client.await_topic(topic[0])
-        assert asked.seen(topic) == self._before
+        seen = asked.seen(topic)
+        if not self._is_clean:
+            # A replay takes these times from the records in Apache Kafka, and from the segment's file in a node.
+            for each in (*seen["producers"], *self._before["producers"]):
+                del each["last_timestamp"]
+        assert seen == self._before
         assert asked.write(left, topic, 1, b"left 2") == 0
         self._next = asked.end(left, committed=True)
         assert asked.offset(topic) == (7, 0)

@@ -148,7 +148,7 @@ def test_each_broker_continues_with_the_directory_of_the_other(tmp_path: Path, h
     if handover.kafka_begins:
         kafka.format("--standalone")
         turns = [kafka, node, kafka]
-    first, written, transactions = turns[0], Written(), OpenTransactions()
+    first, written, transactions = turns[0], Written(), OpenTransactions(is_clean=handover.is_clean)
     resting: list[tuple[str, int]] = []
     left: dict[str, list[Read]] = {}
     try:
