@@ -6,6 +6,7 @@ import pytest
 
 from broker.network.server.limits import STALLED_S
 from broker.network.server.listeners import ServerLimits
+from broker.network.server.quota import ConnectionLimits
 from tests.unit.broker.network.server.simulated_clients import Ending, Handling, Node, Request, run
 
 SIZE = 300_000
@@ -106,5 +107,21 @@ def test_parked_requests_keep_no_closed_connection(has_tls, in_flight_max):
         client = node.connect([*requests, Request(50, Handling.SILENT)], ending=Ending.CLOSE, has_tls=has_tls)
         assert await node.wait_for_closes(2)
         assert client.started == [0, 1, 2, 3]
+
+    run(scenario)
+
+
+@pytest.mark.parametrize(
+    ("has_tls", "size", "pause_s"),
+    [(False, 20, 0), (False, SIZE, 0), (True, 20, 0), (False, 20, 26)],
+    ids=["a small request", "a large request", "a TLS handshake", "silence until just after the admission"],
+)
+def test_a_connection_is_not_idle_while_it_waits_for_its_admission(has_tls, size, pause_s):
+    async def scenario():
+        node = await start_node(10 * SIZE, connections=ConnectionLimits(max_connections=1), max_idle_s=10.0)
+        node.connect([Request(20, Handling.PARKED, delay_s=21)])
+        waiting = node.connect([Request(size, pause_s=pause_s)], has_tls=has_tls, start_s=1)
+        assert await node.wait_for_closes(60)
+        assert (waiting.responses, node.close_reasons) == ([0], [])
 
     run(scenario)
