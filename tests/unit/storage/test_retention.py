@@ -63,6 +63,12 @@ def test_an_empty_active_segment_is_never_deleted():
     assert [log.delete_old_segments(2 * LATER) for _ in range(2)] == [4, 0]
 
 
+@pytest.mark.parametrize("config", [{"retention_ms": 0}, {"retention_ms": 0, "retention_bytes": 3 * BATCH_BYTES}])
+def test_one_call_deletes_no_more_segments_than_it_may(config):
+    log = four_segments(**config)
+    assert (log.delete_old_segments(LATER, most=2), log.log_start_offset) == (2, 2)
+
+
 def test_records_above_the_high_watermark_stay():
     for config, expected in (({"retention_ms": 0}, (2, 2)), ({**TIERED, "local_retention_ms": 0}, (0, 2))):
         log = four_segments(**config)

@@ -169,6 +169,7 @@ def spy_on_shortened_logs():
         (15, 20, (), (3,), JOIN_WAIT_S, False, False),
         (15, 20, (), (), 0, False, True),
         (15, 20, (), (), JOIN_WAIT_S, True, True),
+        (15, 20, None, None, 0, False, True),  # The metadata no longer has the partition.
     ],
 )
 def test_only_a_follower_that_stays_out_of_sync_gets_a_shorter_log(
@@ -176,9 +177,8 @@ def test_only_a_follower_that_stays_out_of_sync_gets_a_shorter_log(
 ):
     old, new = SimpleNamespace(log_end_offset=20, log_dir="/data"), SimpleNamespace(log_end_offset=copied)
     replica = SimpleNamespace(log=old, is_stopped=False, state=SimpleNamespace(local_id=3, **vars(STATE)))
-    manager = Mock(
-        **{"registration.return_value": SimpleNamespace(isr=isr, elr=elr), "clock.monotonic.return_value": 0}
-    )
+    registration = None if isr is None else SimpleNamespace(isr=isr, elr=elr)
+    manager = Mock(**{"registration.return_value": registration, "clock.monotonic.return_value": 0})
     recopy = DifferentLogRecopy(manager, replica, None, 0)
     old.log_end_offset = old_end
     recopy._is_complete(new, 10)

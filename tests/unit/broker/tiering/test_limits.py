@@ -138,6 +138,20 @@ async def test_a_copy_that_the_store_refuses_is_reported_and_has_few_attempts(cl
     assert await cluster.read() == values(0, 4)
 
 
+@on_cluster()
+async def test_a_store_that_fails_its_check_gets_no_further_attempts(cluster):
+    await cluster.create()
+    await cluster.write_remote(1)
+    cluster.store.faults = StoreFaults(throttled=1.0)
+    await cluster.write_segments(1)
+    await asyncio.sleep(60)
+    failed = cluster.tiering.context.counters[TOPIC].copy_errors
+    await asyncio.sleep(60)
+    assert cluster.tiering.context.counters[TOPIC].copy_errors == failed > 0
+    cluster.store.faults = StoreFaults()
+    await cluster.until(lambda: cluster.log.local_start_offset == 6)
+
+
 @on_cluster(settings={"remote.log.manager.copy.max.bytes.per.second": "10"})
 async def test_the_copy_limit_holds_for_segments_that_outlast_the_quota_window(cluster):
     await cluster.create()

@@ -8,7 +8,7 @@ from protocol.errors import ErrorCode
 from protocol.extensions.files import TIERED_STORE, TIERED_STORE_ID_PREFIX
 from tests.support.virtual_cluster import DATA
 from tests.unit.broker.tiering.test_missing_evidence import BROKER_RESOURCE, copy_and_keep, restart
-from tests.unit.broker.tiering.tiered_cluster import PREFIX, on_cluster, values
+from tests.unit.broker.tiering.tiered_cluster import PREFIX, TOPIC, on_cluster, values
 
 pytestmark = pytest.mark.extended
 
@@ -40,6 +40,9 @@ def test_copies_and_deletions_wait_until_the_right_store_is_back(files):
         await cluster.write_segments(1)
         await until_reported(cluster)
         await asyncio.sleep(10)
+        failed = cluster.tiering.context.counters[TOPIC].copy_errors
+        await asyncio.sleep(10)
+        assert cluster.tiering.context.counters[TOPIC].copy_errors == failed, "copies are tried on the wrong store"
         assert (objects_below(cluster, "empty/"), cluster.log.local_start_offset) == ([], 6)
         cluster.store.swap(PREFIX, None)
         await cluster.until(lambda: cluster.stored_offsets() == [3, 6] and not cluster.safeguards())
