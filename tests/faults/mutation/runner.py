@@ -13,7 +13,7 @@ from tests.faults.mutation.guards import UNOBSERVABLE
 from tests.faults.mutation.mutants import function_named, mutants_of
 
 HANG_S = 30
-"""A test that takes this long has met an endless loop. These tests take a second at most."""
+"""A test that takes this long has met an endless loop. These tests take some seconds at most."""
 
 
 class MutationPlugin:
