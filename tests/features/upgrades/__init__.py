@@ -23,6 +23,6 @@ protect nothing else. `python -m tests.features.upgrades.installation CHECKOUT` 
 `tests/unit/commands/installer/layouts.py` keeps the links and records of the package's installer.
 
 `clusters/` has directories of several nodes, with metadata that a bug left behind (`stale_elr.py`), with the files
-and tags of recovery and repair (`recovery.py`), and with those of `keep-history` and watched groups
-(`kept_history.py`).
+and tags of recovery and repair (`recovery.py`), with those of `keep-history` and watched groups
+(`kept_history.py`), and with a difference between replicas (`stored_difference.py`).
 """
