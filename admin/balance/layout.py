@@ -6,6 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, TypeAlias
 
+from common.machines import Topology
 from protocol.ids import TopicPartition
 
 
@@ -32,6 +33,8 @@ class Broker(NamedTuple):
     directories: Mapping[str, LogDir]
     """By path. Empty if the broker is down."""
     is_alive: bool = True
+    host: str | None = None
+    """On the listener between brokers."""
 
     @property
     def accepts_replicas(self) -> bool:
@@ -59,6 +62,13 @@ class Layout(NamedTuple):
     brokers: Mapping[int, Broker]
     """The registered brokers. A partition can also name a broker that was unregistered."""
     partitions: Mapping[TopicPartition, Partition]
+
+    @property
+    def hosts(self) -> dict[int, str | None]:
+        return {broker: each.host for broker, each in self.brokers.items()}
+
+    def build_topology(self) -> Topology:
+        return Topology({broker: each.rack for broker, each in self.brokers.items()}, self.hosts)
 
 
 class Move(NamedTuple):

@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
 from admin.balance.layout import Broker, Layout, LogDir, Move, Moves, Partition, is_on_full_disk
+from client.broker_hosts import ask_hosts
 from client.client import Client
 from client.cluster import brokers
 from client.log_dirs import Directory, describe_log_dirs
@@ -54,6 +55,8 @@ def _observe(client: Client, max_disk_usage: float) -> Observation:
 
     nodes = {each.broker_id: Broker(each.rack, {}, is_alive=False) for each in brokers(client)}
     nodes |= {each.id: Broker(each.rack, of_broker[each.id]) for each in view.nodes.values()}
+    hosts = ask_hosts(client)
+    nodes = {broker: each._replace(host=hosts.get(broker)) for broker, each in nodes.items()}
     partitions: dict[TopicPartition, Partition] = {}
     layout = Layout(nodes, partitions)
     out_of_sync = set()

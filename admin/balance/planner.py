@@ -1,8 +1,8 @@
 """Plans a rebalance or a decommission. Pure and deterministic.
 
-Every plan keeps the replication factors, spreads each partition over at least as many racks as before (unless a rack
-goes away), and adds nothing to a disk that would then be above its limit. A plan is the difference between the first
-and the last assignment of the search, so no replica is copied twice.
+Every plan keeps the replication factors, spreads each partition over at least as many machines and racks as before
+(unless one goes away), and adds nothing to a disk that would then be above its limit. A plan is the difference between
+the first and the last assignment of the search, so no replica is copied twice.
 
 A plan may copy more than the least that would even out the bytes, because it also spreads topics, and respects racks
 and log directories. Differences below 1 MB do not count.
@@ -25,7 +25,7 @@ NEGLIGIBLE: Final = 0.005
 
 
 def plan_rebalance(layout: Layout, tolerance: float = TOLERANCE) -> Moves:
-    """Returns the moves that even out bytes, replicas and leaders.
+    """Returns the moves that spread replicas over machines and racks, and even out bytes, replicas and leaders.
 
     Replicas leave full disks first. Apart from that, partitions stay as they are if they are pinned, or have a replica
     outside the usable log directories.
@@ -34,12 +34,14 @@ def plan_rebalance(layout: Layout, tolerance: float = TOLERANCE) -> Moves:
     planner.relieve_full_disks()
     changeable = [each for each in planner.indexes if planner.is_changeable(each)]
     movable = set(changeable)
+    planner.spread(changeable)
     has_moved = True
     while has_moved:
         planner.balance_brokers(lambda partition, broker: partition in movable)
         # Choosing another directory for a replica that is copied anyway costs nothing.
         has_moved = planner.balance_directories(planner.is_copied)
         has_moved |= planner.balance_directories(lambda partition, broker: partition in movable)
+        has_moved |= planner.spread(changeable)  # The other moves may have freed the space for it.
     planner.balance_leaders(changeable)
     planner.demote_full_replicas()
     return planner.moves(elect=changeable)
@@ -103,7 +105,7 @@ class _Planner:
         self._weights = [each.size if each.size >= least else 0 for each in self.partitions]
         self._replicas = [list(each.replicas) for each in self.partitions]
         self._paths = [dict(each.directories) for each in self.partitions]
-        self._racks = {broker: each.rack for broker, each in layout.brokers.items()}
+        self._topology = layout.build_topology()
         self._free = {
             broker: {path: each.free_bytes for path, each in sorted(found.directories.items()) if each.is_usable}
             for broker, found in sorted(layout.brokers.items())
@@ -155,6 +157,28 @@ class _Planner:
         return dict(sorted(moves.items()))
 
     # Balancing.
+
+    def spread(self, changeable: Iterable[int]) -> bool:
+        """Moves replicas that share a machine or a rack to others. Returns whether one moved."""
+        has_moved = False
+        for partition in changeable:
+            while (move := self._choose_spreading_move(partition)) is not None:
+                self._move(partition, *move)
+                has_moved = True
+        return has_moved
+
+    def _choose_spreading_move(self, partition: int) -> tuple[int, int] | None:
+        replicas = self._replicas[partition]
+        loads = self._bytes if self._weights[partition] else self._counts
+        ranks = {
+            (source, target): (
+                self._topology.measure_overlap({*replicas, target} - {source}),
+                loads[target] - loads[source],
+            )
+            for source, target in self._topology.find_better_moves(replicas, self._brokers)
+            if self._can_move(partition, source, target)
+        }
+        return min(ranks, key=ranks.__getitem__, default=None)
 
     def balance_brokers(self, is_movable: Callable[[int, int], bool]) -> None:
         brokers = self._brokers
@@ -227,13 +251,9 @@ class _Planner:
         balance_leaders(self._replicas, self._topics, changeable, self._brokers, self._tolerance)
 
     def _can_move(self, partition: int, source: int, target: int) -> bool:
-        replicas, racks = self._replicas[partition], self._racks
-        if target in replicas:
+        replicas = self._replicas[partition]
+        if target in replicas or not self._topology.keeps_spread(replicas, source, target):
             return False
-        if racks[source] != racks[target]:
-            used = [racks.get(broker) for broker in replicas]
-            if used.count(racks[target]) >= used.count(racks[source]):
-                return False
         if not self.is_added(partition, target) and not self._can_relocate(partition, target):
             old = self.partitions[partition]  # It returns to its broker, and so has to return to its directory.
             return old.size <= self._free[target].get(old.directories.get(target, ""), -1)
@@ -288,7 +308,7 @@ class _Planner:
         return is_possible
 
     def replace(self, partition: int, sources: list[int]) -> None:
-        """Moves these replicas to the least loaded brokers that keep the partition's racks. Raises PlanError."""
+        """Moves these replicas to the least loaded brokers that keep the partition's spread. Raises PlanError."""
         name, old = self._names[partition], self.partitions[partition]
         others = [each for each in self._brokers if each not in old.replicas]
         if len(others) < len(sources):
@@ -309,9 +329,8 @@ class _Planner:
                 f"remain for {'them' if len(old.replicas) > 1 else 'it'}. {self._explain(partition)}Add a broker, or "
                 "lower the replication factor"
             )
-        used = Counter(self._racks.get(each) for each in old.replicas if each not in sources)
-        available = used.keys() | {self._racks[each] for each in others}
-        needed = min(len({self._racks[each] for each in old.replicas if each in self._racks}), len(available))
+        topology = self._topology
+        used = [each for each in old.replicas if each not in sources]
         loads = self._bytes if self._weights[partition] else self._counts
         for source in sources:
             fitting = [each for each in others if self._has_space(partition, each)]
@@ -320,15 +339,22 @@ class _Planner:
                     f"No remaining broker has {size_text(old.size)} free for {name}. {self._explain(partition)}Free or "
                     "add disks"
                 )
-            target = min(fitting, key=lambda each: (used.get(self._racks[each], 0), loads[each]))
+            target = min(fitting, key=lambda each: (topology.measure_overlap([*used, each]), loads[each]))
             others.remove(target)
-            used[self._racks[target]] += 1
+            used.append(target)
             self._move(partition, source, target)
-        if len(used) < needed:
-            raise PlanError(
-                f"{name} would be on fewer racks, because no broker in another rack has {size_text(old.size)} free. "
-                f"{self._explain(partition)}Free or add disks"
-            )
+        self._check_spread(partition, [each for each in others if not self._has_space(partition, each)])
+
+    def _check_spread(self, partition: int, without_space: Collection[int]) -> None:
+        """Raises PlanError if the partition has lost a machine or a rack only for lack of space."""
+        old, replicas = self.partitions[partition], self._replicas[partition]
+        registered = self._layout.brokers.keys() & old.replicas
+        for unit, count in (("machine", self._topology.count_machines), ("rack", self._topology.count_racks)):
+            if count(replicas) < min(count(registered), count([*replicas, *without_space])):
+                raise PlanError(
+                    f"{self._names[partition]} would be on fewer {unit}s, because no broker in another {unit} has "
+                    f"{size_text(old.size)} free. {self._explain(partition)}Free or add disks"
+                )
 
     def _explain(self, partition: int) -> str:
         """Returns a sentence for each broker that has no replica of the partition, and cannot take one."""

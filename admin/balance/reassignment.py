@@ -1,8 +1,8 @@
 """Plans a reassignment that spreads all replicas evenly over the given brokers and moves as few as possible.
 
 Replicas that must move go to the brokers with the fewest. Then brokers that still have more than others give up some. A
-partition's replicas stay on different racks where possible. Finally, replica lists are reordered to balance the
-preferred leaders, which moves no data.
+partition's replicas stay on different machines and racks where possible. Finally, replica lists are reordered to
+balance the preferred leaders, which moves no data.
 
 Pure. It balances the number of replicas, not their size, and is the only planner that changes replication factors.
 `planner.py` plans by size, and gives other plans even for partitions of equal size.
@@ -11,10 +11,11 @@ Pure. It balances the number of replicas, not their size, and is the only planne
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import TypeAlias
 
 from admin.balance.layout import PlanError
+from common.machines import Topology
 from protocol.ids import TopicPartition
 
 Assignment: TypeAlias = "dict[TopicPartition, list[int]]"
@@ -23,7 +24,7 @@ Assignment: TypeAlias = "dict[TopicPartition, list[int]]"
 def plan(
     present: Mapping[TopicPartition, Sequence[int]],
     brokers: Collection[int],
-    racks: Mapping[int, str | None],
+    topology: Topology,
     replication_factor: int | None = None,
 ) -> Assignment:
     """Returns the new replicas, preferred leader first, of the partitions whose replicas or order change.
@@ -33,7 +34,7 @@ def plan(
     most = replication_factor or max(map(len, present.values()), default=0)
     if most > len(brokers):
         raise PlanError(f"{most} replicas need as many brokers, and only {len(brokers)} would have them")
-    planner = _Planner(sorted(brokers), racks)
+    planner = _Planner(sorted(brokers), topology)
     for partition, replicas in sorted(present.items()):
         planner.keep(partition, replicas, replication_factor or len(replicas))
     for partition in planner.assignment:
@@ -48,9 +49,9 @@ _HOLE = -1
 
 
 class _Planner:
-    def __init__(self, brokers: Sequence[int], racks: Mapping[int, str | None]) -> None:
+    def __init__(self, brokers: Sequence[int], topology: Topology) -> None:
         self.assignment: Assignment = {}
-        self._racks = racks
+        self._topology = topology
         self._held: dict[int, dict[str, dict[TopicPartition, None]]] = {broker: {} for broker in brokers}
         """The partitions of each broker, by topic."""
         self._load = dict.fromkeys(brokers, 0)
@@ -72,14 +73,14 @@ class _Planner:
             self._add(partition, broker)
 
     def fill(self, partition: TopicPartition) -> None:
-        """Assigns each missing replica to the least loaded broker, preferring an unused rack."""
+        """Assigns each missing replica to the least loaded broker, preferring an unused machine and rack."""
         replicas = self.assignment[partition]
         while _HOLE in replicas:
-            taken = {self._racks.get(broker) for broker in replicas if broker != _HOLE}
+            taken = [broker for broker in replicas if broker != _HOLE]
             best = min(
                 (broker for broker in self._load if broker not in replicas),
                 key=lambda broker: (
-                    self._racks.get(broker) in taken,
+                    self._topology.measure_overlap([*taken, broker]),
                     self._load[broker],
                     self._count(broker, partition.topic),
                 ),
@@ -120,7 +121,7 @@ class _Planner:
             for partition in held[topic]:
                 replicas = self.assignment[partition]
                 moved = [target if broker == source else broker for broker in replicas]
-                if target not in replicas and self._rack_count(moved) >= self._rack_count(replicas):
+                if target not in replicas and self._topology.keeps_spread(replicas, source, target):
                     self.assignment[partition] = moved
                     del held[topic][partition]
                     self._load[source] -= 1
@@ -129,10 +130,10 @@ class _Planner:
         return False
 
     def _dispensable(self, replicas: Sequence[int]) -> int:
-        """Returns the best replica to drop: neither the leader nor the only one on its rack."""
-        return max(
+        """Returns the best replica to drop: neither the leader nor the only one on its machine or rack."""
+        return min(
             replicas[1:],
-            key=lambda broker: (self._rack_count(each for each in replicas if each != broker), self._load[broker]),
+            key=lambda broker: (self._topology.measure_overlap(set(replicas) - {broker}), -self._load[broker]),
         )
 
     def _add(self, partition: TopicPartition, broker: int) -> None:
@@ -141,6 +142,3 @@ class _Planner:
 
     def _count(self, broker: int, topic: str) -> int:
         return len(self._held[broker].get(topic, ()))
-
-    def _rack_count(self, replicas: Iterable[int]) -> int:
-        return len({self._racks.get(broker) for broker in replicas})

@@ -14,6 +14,7 @@ import msgspec
 
 from admin.balance import reassignment, throttle
 from admin.balance.layout import PlanError
+from client.broker_hosts import ask_hosts
 from client.client import Client
 from client.configs import BROKER, TOPIC, Resource, alter_configs
 from client.errors import ClientError, RefusedError
@@ -40,6 +41,7 @@ from commands.kafka.partition_files import (
     read_partitions,
 )
 from common.escaping import escape, escape_lines
+from common.machines import Topology
 from protocol.ids import TopicPartition
 from protocol.throttled_replicas import DIRECTORY_RATE, RATES, REPLICAS
 
@@ -118,7 +120,7 @@ def _generate(client: Client, options: ParsedOptions) -> None:
     if any(racks.values()) and not all(racks.values()):
         raise ClientError("Not all brokers have rack information. Add --disable-rack-aware to ignore racks.")
     current = _assignment(client, topics)
-    proposed = {**current, **reassignment.plan(current, brokers, racks)}
+    proposed = {**current, **reassignment.plan(current, brokers, Topology(racks, ask_hosts(client)))}
     print(f"Current partition replica assignment\n{_as_json(current, current_directories(client, current))}\n")
     print(f"Proposed partition reassignment configuration\n{_as_json(proposed, {})}")
 

@@ -30,6 +30,7 @@ from commands.setup.node_settings import MIN_IN_SYNC, REPLICAS
 from commands.setup.plan import Plan, SetupError, wait_until_clear
 from commands.setup.rules.growing import Minimum, check_minimums, check_same_retention, check_space, find_held_up
 from common.listing import some_of
+from common.machines import Topology
 from common.quantities import pluralize, size_text
 from config.durability_keys import MIN_REPLICAS
 from protocol.errors import ErrorCode
@@ -115,7 +116,7 @@ class ReplicaGrowth:
             if len(each.replicas) < REPLICAS
         }
         sizes = largest_sizes(self._read_directories()) if present else {}
-        planned = reassignment.plan(present, self._racks.keys(), self._racks, REPLICAS)
+        planned = reassignment.plan(present, self._racks.keys(), Topology(self._racks, self._cluster.hosts), REPLICAS)
         return {name: Move(present[name], after, sizes.get(name, 0)) for name, after in planned.items()}
 
     def _read_directories(self) -> list[Directory]:

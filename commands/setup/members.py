@@ -11,6 +11,7 @@ from admin.votes import VoterStatus, observe_votes
 from client.addresses import Address, parse_addresses
 from client.availability.admin_source import observe_for_stop
 from client.availability.rules import Allowances, describe_obstacles
+from client.broker_hosts import complete_hosts, read_inter_broker_host
 from client.client import Client
 from client.cluster import brokers, describe_quorum
 from client.configs import BROKER, Resource, describe_configs
@@ -69,6 +70,12 @@ class Membership(NamedTuple):
     @property
     def serving(self) -> list[Member]:
         return [each for each in self.members.values() if each.is_serving]
+
+    @property
+    def hosts(self) -> dict[int, str | None]:
+        """Each broker's host on the listener between brokers."""
+        reported = {each.id: read_inter_broker_host(each.settings, each.address) for each in self.serving}
+        return complete_hosts({each.id: each.address.host for each in self.members.values()}, reported)
 
     def update_addresses(self, key: ClusterKey, without: int | None = None) -> ClusterKey:
         """Returns the key with the present addresses of all nodes, or of all but one."""

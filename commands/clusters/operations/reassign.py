@@ -14,6 +14,7 @@ from admin.balance.observe import largest_sizes, running_moves
 from admin.balance.reassignment import plan
 from client.advice import command
 from client.availability.admin_source import MIN_ISR, needed_in_sync
+from client.broker_hosts import ask_hosts
 from client.client import Client
 from client.errors import ClientError, RefusedError
 from client.log_dirs import Directory, describe_log_dirs
@@ -30,6 +31,7 @@ from commands.terminal.rows import Column, Row, show
 from common.exits import OK
 from common.interrupts import cleanup_on_interrupt
 from common.listing import some_of
+from common.machines import Topology
 from common.quantities import pluralize, size_text
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
@@ -169,8 +171,9 @@ def _plan_moves(client: Client, topics: Collection[Topic], options: argparse.Nam
     if moving:
         raise ClientError(f"{moving[0]} is moving already: wait for that (--wait), or cancel it (--cancel)")
     racks = {node.id: node.rack for node in client.retry(client.view).nodes.values()}
+    topology = Topology(racks, ask_hosts(client))
     try:
-        planned = plan(present, known_brokers(client, options.brokers or ()), racks, options.replicas)
+        planned = plan(present, known_brokers(client, options.brokers or ()), topology, options.replicas)
     except PlanError as error:
         raise ClientError(str(error)) from None
     sizes = largest_sizes(_directories(client, planned))

@@ -120,6 +120,13 @@ def _explain(found: Observation, after: Layout, options: argparse.Namespace) -> 
             elif after.brokers[broker].directories[path].free_bytes < 0:
                 limit = f"{options.max_disk_usage:.0%}"
                 say(f"WARN {path} on broker {broker} takes no replicas: its disk is above --max-disk-usage {limit}.")
+    topology = after.build_topology()
+    if crowded := [
+        name
+        for name, each in sorted(after.partitions.items())
+        if topology.count_machines(each.replicas) < len(each.replicas)
+    ]:
+        say(f"{some_of(crowded)} will keep several replicas on one machine, because no other can take them now.")
     loads = broker_loads(after)
     sizes = {broker: loads[broker].bytes for broker, each in after.brokers.items() if each.accepts_replicas}
     if sizes:
@@ -127,7 +134,7 @@ def _explain(found: Observation, after: Layout, options: argparse.Namespace) -> 
         if sizes[fullest] - mean > max(options.tolerance * mean, MIN_BAND_BYTES):
             say(
                 f"Broker {fullest} stays {sizes[fullest] / mean - 1:.0%} above the mean size: large partitions, racks, "
-                "disks or partitions that cannot move allow no better plan."
+                "machines, disks or partitions that cannot move allow no better plan."
             )
 
 

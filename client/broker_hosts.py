@@ -1,0 +1,56 @@
+"""Finds each broker's host on the listener between brokers, for `common/machines.py`.
+
+Metadata has only the addresses of the client's own listener, so this reads the brokers' settings. That also works with
+Apache Kafka.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import Final
+
+from client.addresses import Address
+from client.client import Client
+from client.cluster import brokers
+from client.configs import BROKER, Resource, describe_configs
+from client.errors import ClientError, RefusedError, UnsupportedApiError
+
+TIMEOUT_S: Final = 5.0
+_NAME_KEYS: Final = ("inter.broker.listener.name", "security.inter.broker.protocol")
+_LISTENER_KEYS: Final = ("advertised.listeners", "listeners")
+
+
+def read_inter_broker_host(settings: Mapping[str, str | None], listed: Address) -> str | None:
+    """`listed` is the broker's address in the metadata. Returns None if the settings leave the host open."""
+    wanted = next(filter(None, map(settings.get, _NAME_KEYS)), "")
+    for entry in next(filter(None, map(settings.get, _LISTENER_KEYS)), "").split(","):
+        name, _, address = entry.strip().partition("://")
+        if name.upper() == wanted.upper():
+            host, _, port = address.rpartition(":")
+            if host not in ("", "0.0.0.0", "[::]"):
+                return host.strip("[]")
+            return listed.host if port == str(listed.port) else None
+    return None
+
+
+def complete_hosts(listed: Mapping[int, str], reported: Mapping[int, str | None]) -> dict[int, str | None]:
+    """A broker that reports no host gets that of the metadata, unless another one shows that the two differ."""
+    are_same = all(host in (None, listed[broker]) for broker, host in reported.items())
+    return {broker: host if are_same else reported.get(broker) for broker, host in listed.items()}
+
+
+def ask_hosts(client: Client) -> dict[int, str | None]:
+    """Returns the hosts of all registered brokers."""
+    running = client.retry(client.view).nodes
+    listed = {each.id: each.address.host for each in running.values()}
+    with suppress(RefusedError, UnsupportedApiError):
+        listed = {each.broker_id: each.host for each in brokers(client)} | listed
+    reported = {}
+    for broker in running.values():
+        resource = Resource(BROKER, str(broker.id))
+        # A reassignment needs neither the permission to read settings, nor a response from every broker.
+        with suppress(ClientError), client.timeout(TIMEOUT_S):
+            entries = describe_configs(client, [resource], keys=[*_NAME_KEYS, *_LISTENER_KEYS])[resource]
+            reported[broker.id] = read_inter_broker_host({each.name: each.value for each in entries}, broker.address)
+    return complete_hosts(listed, reported)
