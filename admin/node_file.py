@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 from client.addresses import Address
 from client.errors import ClientError
 from common.host_name import own_host_name
+from common.process_layout import find_own_folder
 from config.definition import ConfigError
 from config.java_options import java_options
 from config.listeners import Endpoint
@@ -123,7 +124,7 @@ class NodeFile:
         config = self._config
         if not config.is_controller:
             raise ClientError(f"{self._file} is of a node that is not a controller: process.roles does not name it")
-        directory = config.metadata_log_dir
+        directory = find_own_folder(config.metadata_log_dir, config.node_id)
         try:
             found = read_meta_properties(DiskFiles(), directory)
         except (OSError, DecodeError) as error:

@@ -1,5 +1,6 @@
 """The ids and folders of the nodes of `serve --processes`."""
 
+import os
 import posixpath
 from collections.abc import Collection
 
@@ -9,6 +10,12 @@ NODE_IDS_APART = 1000
 def folder_of(directory: str, node_id: int) -> str:
     """Returns the folder of a node in a log directory of the configuration."""
     return f"{directory}/node{node_id}"
+
+
+def find_own_folder(directory: str, node_id: int) -> str:
+    """Returns the folder on this host that has the node's files, whether or not it runs with `--processes`."""
+    folders = directory, folder_of(directory, node_id)
+    return next((each for each in folders if os.path.exists(f"{each}/meta.properties")), directory)
 
 
 def is_in_same_service(node_id: int, other_id: int, log_dirs: Collection[str]) -> bool:

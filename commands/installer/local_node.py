@@ -13,12 +13,12 @@ from client.errors import ClientError
 from client.features import describe_features
 from commands.connecting.target import SYSTEM_DIRECTORY
 from commands.installer.releases import Releases
-from commands.installer.rules import NodeState, classify_unit, describe_pause, is_needed_for_quorum
+from commands.installer.rules import NodeState, classify_unit, describe_pause
 from commands.setup.cluster_key import read_key
 from commands.setup.host_checks import SYSTEMD_MARKER
 from commands.setup.installation import Installation, lock_folder
 from commands.setup.members import wait_until_each_can_stop
-from commands.setup.node_settings import load_config, read_spec
+from commands.setup.node_settings import is_needed_for_quorum, load_config, read_spec
 from commands.setup.node_setup import NodeSetup
 from commands.setup.plan import Plan, SetupError, wait_until_clear
 from commands.setup.services import NODE_UNIT, STOP_S, WATCH_UNIT, run_tool

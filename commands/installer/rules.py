@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from client.availability.rules import PartitionState
 from commands.installer.downgrade_checks import RESTORE_ADVICE
-from commands.setup.node_settings import VOTER_IDS
+from commands.setup.node_settings import is_needed_for_quorum
 from commands.setup.plan import SetupError
 from common.listing import some_of
 
@@ -155,10 +155,6 @@ def classify_unit(active_state: str, sub_state: str) -> NodeState:
     if active_state == "activating":
         return NodeState.FAILED if sub_state.startswith("auto-restart") else NodeState.STARTING
     return {"inactive": NodeState.STOPPED, "failed": NodeState.FAILED}.get(active_state, NodeState.SERVING)
-
-
-def is_needed_for_quorum(node_id: int, voters: Collection[int]) -> bool:
-    return node_id in voters and len(voters) < len(VOTER_IDS)
 
 
 def describe_pause(node_id: int, voters: Collection[int], partitions: Iterable[PartitionState]) -> str | None:

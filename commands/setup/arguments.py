@@ -33,7 +33,7 @@ def add(commands: Commands) -> None:
         "--nodes",
         metavar="HOST[:PORT],...",
         type=_parse_hosts,
-        help="nodes 1 to 3, if their addresses have changed too",
+        help="the nodes that vote, if their addresses have changed too",
     )
     key = _add_command(commands, "replace-key", "replace a leaked cluster key, its CA and all generated passwords")
     key.add_argument("--key", metavar="FILE", type=Path, help="on all machines but the first: a copy of the new key")
@@ -104,6 +104,7 @@ def _add_join(commands: Commands) -> None:
     parser.add_argument("id", metavar="ID", type=_parse_node_id, help="the next free number, or that of the lost node")
     _add_node_options(parser)
     parser.add_argument("--key", metavar="FILE", type=Path, help="a copy of cluster.key from another node")
+    parser.add_argument("--vote", action="store_true", help="make this node a voter, so that it can replace one")
     parser.add_argument(
         "--via",
         metavar="HOST[:PORT]",

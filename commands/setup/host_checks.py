@@ -16,7 +16,7 @@ from broker.environment.errors import StartupError
 from broker.process.format_command import check_new, missing_mount
 from client.addresses import Address
 from commands.setup.installation import SERVICE_USER, Installation
-from commands.setup.node_settings import NodeSpec, is_loopback
+from commands.setup.node_settings import NodeSpec, Ports, is_loopback
 from commands.setup.plan import SetupError
 from commands.setup.units import UNIT_PROGRAM
 from common.listing import some_of
@@ -87,9 +87,9 @@ def choose_bind_address(host: str) -> str:
     return "0.0.0.0" if socket.AF_INET in families else "::"
 
 
-def check_ports_free(node: NodeSpec) -> None:
+def check_ports_free(node: NodeSpec, uses: Sequence[str] = Ports._fields) -> None:
     for use, port in node.ports._asdict().items():
-        if port <= 0 or (use == "controller" and not node.is_controller):
+        if port <= 0 or use not in uses or (use == "controller" and not node.is_controller):
             continue
         host = node.local_address if use in ("console", "metrics") else node.bind_address
         try:

@@ -44,15 +44,17 @@ def run(options: argparse.Namespace) -> None:
     key = choose_key(installation, options.key)
     node = choose_node(installation, options, options.id, REPLICAS)
     receivers = read_receivers(options)
-    identity = read_identity(node.data)
+    identity = read_identity(node.find_data())
     if identity is None:
         check_empty(node.data)
     else:
         joining.check_own_data(node, identity, key.cluster_id)
-    setup = NodeSetup(Plan(), installation, node, share_receivers(key, receivers))
-    setup.plan_host()
     with _connect(key, old_key, options) as client:
         cluster = read_membership(client)
+        keeps_role = identity is not None and installation.is_set_up and node.is_controller
+        node = node._replace(is_controller=options.vote or keeps_role or joining.needs_controller(node.id, cluster))
+        setup = NodeSetup(Plan(), installation, node, share_receivers(key, receivers))
+        setup.plan_host()
         joining.check_id(node, cluster, is_running=setup.is_running, has_data=identity is not None)
         if identity is not None:
             _check_same_history(setup, cluster)
@@ -71,7 +73,9 @@ def run(options: argparse.Namespace) -> None:
             f"Check that the other nodes reach node {node.id}",
             lambda: check_own_ports(setup, client, is_new=identity is None),
         )
-        if joining.needs_vote(node, cluster):
+        if joining.needs_vote(node, cluster, is_requested=options.vote):
+            if others := joining.find_voters_on_same_machine(node, cluster):
+                warn(f"node {some_of(others)} on this machine votes too, so the machine's loss can stop the cluster")
             file = str(installation.server_settings)
             setup.plan.add(
                 f"Make sure that node {node.id} votes", lambda: give_vote(client, NodeFile(file).controller())
@@ -80,7 +84,7 @@ def run(options: argparse.Namespace) -> None:
         setup.plan_watcher()
         if setup.plan.execute(is_dry_run=options.dry_run, is_confirmed=options.yes):
             installation.restore_marker.unlink(missing_ok=True)
-            _print_summary(setup, cluster)
+            _print_summary(setup, cluster, has_asked_for_vote=options.vote)
 
 
 def _connect(key: ClusterKey, old_key: ClusterKey | None, options: argparse.Namespace) -> Client:
@@ -106,7 +110,7 @@ def _check_same_history(setup: NodeSetup, cluster: Membership) -> None:
     node = setup.node
     if any(each.address == node.broker_address for each in cluster.serving):
         return
-    metadata = SalvagedMetadata(DiskFiles(), str(node.data / METADATA_DIRECTORY))
+    metadata = SalvagedMetadata(DiskFiles(), str(node.find_data() / METADATA_DIRECTORY))
     generation = metadata.image.configs.of_cluster().get(GENERATION, "") if metadata.end_offset else None
     joining.check_same_history(setup.installation, node, cluster, generation)
 
@@ -127,7 +131,7 @@ def _update_key(setup: NodeSetup, cluster: Membership) -> None:
     folder = backup_store.find_folder(key)
     if folder is None and is_outdated:
         raise SetupError(f"the cluster backs up to {key.backup_url}, and this key is older: copy it from a node again")
-    if folder is not None and not (folder.is_dir() and (read_identity(node.data) or list_contents(folder))):
+    if folder is not None and not (folder.is_dir() and (read_identity(node.find_data()) or list_contents(folder))):
         raise SetupError(f"the cluster backs up to {folder}, which all nodes must share: mount it here too")
     secret_problem = None
     try:
@@ -163,7 +167,7 @@ def _ask_about_only_copies(setup: NodeSetup, client: Client) -> None:
         )
 
 
-def _print_summary(setup: NodeSetup, before: Membership) -> None:
+def _print_summary(setup: NodeSetup, before: Membership, *, has_asked_for_vote: bool) -> None:
     node = setup.node
     say(f"Node {node.id} has joined cluster {setup.key.cluster_id}.", "", *describe_host(setup.installation, node), "")
     if len(before.votes.voters) == 1:
@@ -172,6 +176,8 @@ def _print_summary(setup: NodeSetup, before: Membership) -> None:
             "The cluster cannot lose a node yet. Once nodes 1 to 3 run, run `barnabas cluster grow` on "
             f"{first.address.host}."
         )
+    elif has_asked_for_vote and len(before.votes.voters.keys() | {node.id}) % 2 == 0:
+        say(f"Node {node.id} votes. To retire the node that it replaces, run `barnabas cluster decommission ID`.")
     elif node.id not in before.members:
         say("To move existing partitions to this node, run `barnabas cluster rebalance`.")
     elif before.members[node.id].address != node.broker_address:

@@ -29,7 +29,7 @@ def read_host(installation: Installation) -> Host:
     return Host(
         has_key=installation.key.exists(),
         node=node,
-        has_data=node is not None and read_identity(node.data) is not None,
+        has_data=node is not None and read_identity(node.find_data()) is not None,
         has_founding_key=installation.founding_key.exists(),
         has_next_key=installation.next_key.exists(),
         has_restore_marker=installation.restore_marker.exists(),
@@ -49,8 +49,9 @@ def choose_node(installation: Installation, options: argparse.Namespace, node_id
     new = old._replace(id=node_id, host=options.host, data=data or old.data)
     if options.port not in (None, old.ports.clients):
         new = new._replace(ports=choose_ports(options.port))
-    if read_identity(old.data) is None:
-        return new._replace(replicas=replicas, bind_address=old.bind_address if new.host == old.host else bind_address)
+    if read_identity(old.find_data()) is None:
+        bind_address = old.bind_address if new.host == old.host else bind_address
+        return new._replace(replicas=replicas, bind_address=bind_address, is_controller=True)
     check_same_node(old, new)
     return old
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import ipaddress
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -13,6 +13,7 @@ from client.settings import REGISTRY_URL
 from commands.setup.cluster_key import ClusterKey
 from commands.setup.installation import Installation
 from commands.setup.plan import SetupError
+from common.process_layout import find_own_folder
 from config import dead_letters
 from config.definition import ConfigError
 from config.durability_keys import MIN_REPLICAS
@@ -28,7 +29,7 @@ CLIENTS: Final = CLIENTS_LISTENER
 NODES: Final = "NODES"
 CONTROLLER: Final = "CONTROLLER"
 VOTER_IDS: Final = (1, 2, 3)
-"""Nodes with other ids are only brokers."""
+"""The first voters. Any other node gets a vote from `join --vote`."""
 REPLICAS: Final = 3
 MIN_IN_SYNC: Final = 2
 NODE_NAME: Final = "barnabas-node"
@@ -65,10 +66,11 @@ class NodeSpec(NamedTuple):
     """The replication factor of new topics."""
     other_listeners: Mapping[str, tuple[str, ...]] = {}
     """The entries that the user has added to `listeners` and `advertised.listeners`."""
+    is_controller: bool = True
 
-    @property
-    def is_controller(self) -> bool:
-        return self.id in VOTER_IDS
+    def find_data(self) -> Path:
+        """Returns `data`, or the node's folder in it if the user has added `--processes` to the service."""
+        return Path(find_own_folder(str(self.data), self.id))
 
     @property
     def broker_address(self) -> Address:
@@ -82,6 +84,10 @@ class NodeSpec(NamedTuple):
     def local_address(self) -> str:
         """Where the console and the metrics listen. They have no TLS, so they stay on loopback."""
         return self.bind_address if is_loopback(self.bind_address) else "127.0.0.1"
+
+
+def is_needed_for_quorum(node_id: int, voters: Collection[int]) -> bool:
+    return node_id in voters and len(voters) < len(VOTER_IDS)
 
 
 def is_loopback(host: str) -> bool:
@@ -123,7 +129,9 @@ def read_spec(installation: Installation) -> NodeSpec:
     }
     data = installation.folder / config.metadata_log_dir
     bind_address = bound[NODES].host or "0.0.0.0"
-    return NodeSpec(config.node_id, host, bind_address, ports, data, config.default_replication_factor, others)
+    return NodeSpec(
+        config.node_id, host, bind_address, ports, data, config.default_replication_factor, others, config.is_controller
+    )
 
 
 def build_replication_settings(replicas: int) -> dict[str, str]:

@@ -19,11 +19,11 @@ from commands.setup.members import connect_with_key, has_active_controller, is_n
 from commands.setup.node_settings import (
     ADMIN_USER,
     NODE_NAME,
-    VOTER_IDS,
     NodeSpec,
     build_admin_settings,
     build_registry_settings,
     build_server_settings,
+    is_needed_for_quorum,
     load_config,
     read_spec,
 )
@@ -113,11 +113,13 @@ class NodeSetup:
         for file in filter(Path.exists, (self.installation.node_variables, self.installation.watch_variables)):
             warn(*find_misread_lines(file, is_for_systemd=self.installation.is_system))
         if not self.is_running:
-            check_unused(self.node.data)
+            check_unused(self.node.find_data())
             check_ports_free(self.node)
+        elif self.node.is_controller and self.installation.is_set_up and not read_spec(self.installation).is_controller:
+            check_ports_free(self.node, ["controller"])
         user_id = choose_user_id(self.installation, self.key.user_id)
         if user_id is not None:
-            check_service_access(user_id, self.node.data)
+            check_service_access(user_id, self.node.find_data())
             if self.installation.find_service_user() is None:
                 self.plan.add(f"Create the system user {SERVICE_USER}", lambda: create_service_user(user_id))
 
@@ -231,7 +233,7 @@ class NodeSetup:
     def _restart_without_outage(self) -> None:
         if is_node_at(self.key, str(self.node.broker_address)):
             with self.connect() as client:
-                if len(observe_votes(client).voters) >= len(VOTER_IDS):
+                if not is_needed_for_quorum(self.node.id, observe_votes(client).voters):
                     unavoidable = Allowances(single_replica=True, min_isr_equals_replicas=True)
                     wait_until_each_can_stop(client, [self.node.id], unavoidable)
         self.start_and_wait()

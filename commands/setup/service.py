@@ -14,6 +14,7 @@ from commands.setup.node_settings import CONTROLLER, load_config, read_spec
 from commands.setup.node_setup import NodeSetup
 from commands.setup.plan import Plan, SetupError, say
 from commands.setup.services import find_services
+from common.process_layout import find_own_folder
 from protocol.errors import DecodeError
 from storage.files import DiskFiles
 
@@ -57,7 +58,8 @@ def run(options: argparse.Namespace) -> None:
 
 def _read_pending_choice(installation: Installation) -> HistoryChoice | None:
     with suppress(OSError, DecodeError):  # The node reports those itself.
-        return read_choice(DiskFiles(), load_config(installation).metadata_log_dir)
+        config = load_config(installation)
+        return read_choice(DiskFiles(), find_own_folder(config.metadata_log_dir, config.node_id))
     return None
 
 

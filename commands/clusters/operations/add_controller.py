@@ -6,10 +6,12 @@ import argparse
 import sys
 
 from admin.node_file import Controller
+from admin.vote_advice import describe_new_vote
 from admin.votes import VoterStatus, give_vote, votes_of
+from client.broker_hosts import ask_hosts
 from client.errors import ClientError
 from commands.clusters.arguments import output_format
-from commands.clusters.operations.votes import COLUMNS, client_of_quorum, row
+from commands.clusters.operations.votes import COLUMNS, client_of_quorum, is_generated, row
 from commands.connecting.connection import node_file
 from commands.terminal.questions import confirm
 from commands.terminal.rows import show, warn
@@ -28,6 +30,10 @@ def run(options: argparse.Namespace) -> int:
             if votes.silent:
                 warn(f"controller {some_of(sorted(votes.silent))} does not run")
             return OK
+        if own is None and options.controller not in (None, *votes.voters) and is_generated(client):
+            hosts = {} if client.of_controllers else ask_hosts(client)
+            advice = describe_new_vote(options.controller, hosts, is_generated=True)
+            raise ClientError(f"To give node {options.controller} a vote, {advice}")
         new = found(votes, options.controller) if own is None or is_seated else own
         rows = [row(new, "given")]
         old = votes.voters.get(new.id)
@@ -67,7 +73,7 @@ def found(votes: VoterStatus, wanted: int | None) -> Controller:
     if wanted is not None and wanted not in votes.voters:
         raise ClientError(
             f"Controller {wanted} has no vote, so the cluster does not know its address: run this on its host, with "
-            "its own file as --command-config"
+            "its own file as --command-config. Its process.roles must include controller"
         )
     away = sorted(votes.silent if wanted is None else votes.silent & {wanted})
     if away:

@@ -13,7 +13,7 @@ from collections.abc import Collection
 from typing import Final
 
 from admin.balance.executor import POLL_S, PROPAGATION_S, ROUNDS_MAX, missing_brokers, retry
-from admin.balance.layout import Layout, Moves, PlanError, apply_moves, is_on_full_disk
+from admin.balance.layout import Layout, Moves, PlanError, is_on_full_disk
 from admin.balance.observe import Observation
 from admin.balance.planner import is_in, plan_decommission
 from client.advice import command
@@ -68,7 +68,7 @@ class _Decommission:
         votes = VoteRemoval(client, self._nodes, keeps_votes=options.keep_vote or self._directory is not None)
         self._check(found.layout, votes.known_nodes)
         moves = self._plan(found)
-        votes.explain()
+        votes.explain(found.layout)
         doomed = self._doomed_moves(found)
         if doomed:
             say(f"The running moves of {some_of(doomed)} will be cancelled, because their target is down or full.")
@@ -132,9 +132,12 @@ class _Decommission:
         layout = found.layout
         moves = plan_decommission(layout, self._nodes, self._directory)
         show_plan(self._client, layout, moves, self._options)
-        after = apply_moves(layout, moves)
-        if fewer := [name for name in moves if _count_racks(after, name) < _count_racks(layout, name)]:
-            say(f"WARN No other rack is left for {some_of(fewer)}, so two replicas will share one.")
+        topology = layout.build_topology()
+        for unit, count in (("machine", topology.count_machines), ("rack", topology.count_racks)):
+            if fewer := [
+                name for name, move in moves.items() if count(move.after) < count(layout.brokers.keys() & move.before)
+            ]:
+                say(f"WARN No other {unit} is left for {some_of(fewer)}, so two replicas will share one.")
         if found.running:
             say(f"{some_of(sorted(found.running))} will be planned once the running moves have ended.")
         if offline := [name for name in self._remaining(found) if layout.partitions[name].leader is None]:
@@ -257,7 +260,3 @@ class _Decommission:
         keys = ["metadata.log.dir", "log.dirs", "log.dir"]
         values = {each.name: each.value for each in describe_configs(self._client, [resource], keys=keys)[resource]}
         return posixpath.normpath(next(filter(None, map(values.get, keys)), "").split(",")[0].strip())
-
-
-def _count_racks(layout: Layout, partition: TopicPartition) -> int:
-    return len({layout.brokers[each].rack for each in layout.partitions[partition].replicas if each in layout.brokers})

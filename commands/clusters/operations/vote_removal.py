@@ -6,13 +6,16 @@ from collections.abc import Collection
 from functools import partial
 
 from admin.balance.executor import retry
+from admin.balance.layout import Layout
+from admin.vote_advice import choose_new_voter, describe_new_vote, find_critical_machines
 from admin.votes import observe_votes, remove_vote
 from client.advice import command
 from client.client import Client
 from client.errors import ClientError
 from commands.clusters.operations.monitor import say
-from commands.clusters.operations.votes import joins_automatically, watch_for_rejoining
+from commands.clusters.operations.votes import is_generated, joins_automatically, watch_for_rejoining
 from common.listing import some_of
+from common.machines import find_machines
 from common.quantities import pluralize
 from protocol.ids import ZERO_UUID
 
@@ -22,7 +25,8 @@ class VoteRemoval:
         """Raises ClientError if the quorum cannot do without the nodes."""
         self._client = client
         status = observe_votes(client)
-        self._voter_count = len(status.voters)
+        self._voters = set(status.voters)
+        self._nodes = nodes
         self.known_nodes = status.voters.keys() | {each.id for each in status.observers}
         self.running_nodes = self.known_nodes - (status.voters.keys() - status.liveness.running)
         voting = status.voters.keys() & nodes
@@ -47,13 +51,23 @@ class VoteRemoval:
         """The running nodes whose votes can be removed only after they have stopped."""
         self.removed = leaving - self.rejoining
 
-    def explain(self) -> None:
-        if self._order:
-            left = self._voter_count - len(self._order)
-            text = f"Without node {some_of(sorted(self._order))}, the quorum has {pluralize(left, 'voter')}."
-            if left < 3 <= self._voter_count:
-                text = f"WARN {text} It then tolerates no failure. `cluster add-controller` adds a replacement."
-            say(text)
+    def explain(self, layout: Layout) -> None:
+        if not self._order:
+            return
+        left = self._voters.difference(self._order)
+        text = f"Without node {some_of(sorted(self._order))}, the quorum has {pluralize(len(left), 'voter')}."
+        machines = find_machines(layout.hosts)
+        if find_critical_machines(machines, left) and not find_critical_machines(machines, self._voters):
+            staying = (
+                node for node, each in layout.brokers.items() if each.accepts_replicas and node not in self._nodes
+            )
+            successor = choose_new_voter(machines, left, staying)
+            advice = describe_new_vote(successor, layout.hosts, is_generated=is_generated(self._client))
+            text = (
+                f"WARN {text} It then tolerates no failure. To keep that tolerance, first {advice}. See 'Replacing a "
+                "machine' in operate.md of the manual."
+            )
+        say(text)
 
     def remove(self) -> None:
         for node in self._order:

@@ -17,6 +17,7 @@ from client.settings import Settings
 from commands.clusters.arguments import CONTACT_TIMEOUT_S, client_of, target_of
 from commands.connecting.connection import node_file, open_client
 from commands.terminal.rows import Column, Row
+from config.single_node import CLUSTER_ID_KEY
 from protocol.ids import uuid_to_string
 
 AUTO_JOIN: Final = "controller.quorum.auto.join.enable"
@@ -64,12 +65,23 @@ def watch_for_rejoining(client: Client, nodes: Set[int]) -> set[int]:
 
 def joins_automatically(client: Client, node: int) -> bool | None:
     """Returns None if the node cannot be asked. It then has to be watched."""
+    value = _read_setting(client, node, AUTO_JOIN)
+    return None if value is None else value == "true"
+
+
+def is_generated(client: Client) -> bool:
+    """Whether the cluster is known to be from `barnabas init`."""
+    values = (_read_setting(client, node, CLUSTER_ID_KEY) for node in client.retry(client.view).nodes)
+    return bool(next((each for each in values if each is not None), None))
+
+
+def _read_setting(client: Client, node: int, key: str) -> str | None:
     resource = Resource(BROKER, str(node))
 
-    def attempt() -> bool | None:
+    def attempt() -> str | None:
         if node not in client.view().nodes:
             return None
-        return any(each.value == "true" for each in describe_configs(client, [resource], keys=[AUTO_JOIN])[resource])
+        return next((each.value or "" for each in describe_configs(client, [resource], keys=[key])[resource]), "")
 
     try:
         with client.timeout(TIMEOUT_S):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from itertools import combinations
 from typing import Final, NamedTuple
 
 from admin.balance.layout import Moves
@@ -20,6 +21,8 @@ from commands.setup.node_settings import (
 )
 from commands.setup.plan import SetupError
 from common.listing import some_of
+from common.machines import Topology
+from common.process_layout import NODE_IDS_APART
 from common.quantities import pluralize, size_text
 from config.cluster_settings import Conflict
 from config.safest_values import find_differences
@@ -50,7 +53,8 @@ def check_nodes(cluster: Membership, local_id: int | None) -> None:
             "add them with `barnabas join`"
         )
     for member in cluster.serving:
-        if member.settings.get(CLUSTER_ID_KEY) and find_low_defaults(member) and member.id != local_id:
+        is_local = local_id in (member.id, member.id % NODE_IDS_APART)  # The nodes of `--processes` share a file.
+        if member.settings.get(CLUSTER_ID_KEY) and find_low_defaults(member) and not is_local:
             raise SetupError(
                 f"the file of node {member.id} has to change: run this on {member.address.host}, with sudo or with "
                 "that node's --dir"
@@ -81,12 +85,18 @@ def choose_voters(cluster: Membership) -> list[Controller]:
     new = [each for each in candidates if each.id not in votes.voters]
     if len(new) < missing:
         raise SetupError(
-            f"only {pluralize(len(votes.voters) + len(new), 'node')} can vote, and three must. Join nodes with the ids "
-            "1, 2 and 3. In a cluster that was set up by hand, they need process.roles=broker,controller; for a "
-            "dedicated controller, run `barnabas cluster add-controller` on its machine"
+            f"only {pluralize(len(votes.voters) + len(new), 'node')} can vote, and three must. Repeat `barnabas join` "
+            "with --vote on another. In a cluster that was set up by hand, they need "
+            "process.roles=broker,controller; for a dedicated controller, run `barnabas cluster add-controller` on "
+            "its machine"
         )
     rebuilt = [each for each in candidates if each.id in votes.silent]
-    return [*rebuilt, *new[:missing]]
+    topology = Topology({}, cluster.hosts)
+    chosen = min(
+        combinations(new, missing),
+        key=lambda some: topology.measure_overlap([*votes.voters, *(each.id for each in some)]),
+    )
+    return [*rebuilt, *chosen]
 
 
 def find_own_member(node: NodeSpec, cluster: Membership) -> Member:

@@ -8,10 +8,12 @@ from client.topics import Topic
 from commands.setup.installation import Installation
 from commands.setup.members import Membership
 from commands.setup.node_settings import (
+    VOTER_IDS,
     NodeSpec,
     is_loopback,
 )
 from commands.setup.plan import SetupError
+from common.machines import find_machines
 from config.restore_keys import GENERATION
 from storage.checkpoints import MetaProperties
 
@@ -69,9 +71,23 @@ def check_settings_known(cluster: Membership, *, has_file: bool) -> None:
         raise SetupError("no node serves at this moment, so the cluster's settings are unknown: run this again")
 
 
-def needs_vote(node: NodeSpec, cluster: Membership) -> bool:
-    """Two voters tolerate no failure, so the second node gets its vote together with the third, from `grow`."""
-    return node.is_controller and len(cluster.votes.voters) > 1
+def needs_controller(node_id: int, cluster: Membership) -> bool:
+    """Whether the node is a controller even without `--vote`."""
+    voters = cluster.votes.voters
+    return node_id in voters or (node_id in VOTER_IDS and len(voters) < len(VOTER_IDS))
+
+
+def needs_vote(node: NodeSpec, cluster: Membership, *, is_requested: bool) -> bool:
+    """Two voters tolerate no failure, so the second node gets its vote together with the third, from `grow`. A node
+    whose vote another has taken over does not take it back by itself."""
+    voters = cluster.votes.voters
+    is_wanted = is_requested or node.id in voters or len(voters) < len(VOTER_IDS)
+    return node.is_controller and len(voters) > 1 and is_wanted
+
+
+def find_voters_on_same_machine(node: NodeSpec, cluster: Membership) -> list[int]:
+    machines = find_machines(cluster.hosts | {node.id: node.host})
+    return sorted(each for each in cluster.votes.voters.keys() - {node.id} if machines.get(each) == machines[node.id])
 
 
 def find_only_copies(node_id: int, topics: Sequence[Topic]) -> list[str]:

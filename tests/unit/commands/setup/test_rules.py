@@ -220,10 +220,30 @@ def test_loopback_does_not_join_other_machines():
 
 
 @pytest.mark.parametrize(
-    ("node_id", "members", "votes"), [(2, cluster(1), False), (2, grown(), True), (4, grown(), False)]
+    ("node_id", "voters", "is_controller", "votes", "votes_on_request"),
+    [
+        (2, [1], True, False, False),
+        (4, [1], False, False, False),
+        (3, [1, 2], True, True, True),
+        (2, [1, 2, 3], True, True, True),
+        (4, [1, 2, 3], False, False, True),
+        (4, [3, 4, 5], True, True, True),
+        (1, [3, 4, 5], False, False, True),
+    ],
 )
-def test_vote_of_a_joining_node(node_id, members, votes):
-    assert joining.needs_vote(node(node_id), members) == votes
+def test_vote_of_a_joining_node(node_id, voters, is_controller, votes, votes_on_request):
+    members = cluster(*voters, voters=voters)
+    assert joining.needs_controller(node_id, members) == is_controller
+    assert joining.needs_vote(node(node_id), members, is_requested=False) == votes
+    assert joining.needs_vote(node(node_id), members, is_requested=True) == votes_on_request
+
+
+def test_votes_go_to_different_machines():
+    members = cluster(1, 2, 3, 5)
+    members.members[2] = members.members[2]._replace(address=Address("host1", 9194))
+    assert [each.id for each in growing.choose_voters(members)] == [3, 5]
+    assert joining.find_voters_on_same_machine(node(4, "host1"), grown()) == [1]
+    assert joining.find_voters_on_same_machine(node(1), grown()) == []
 
 
 @pytest.mark.parametrize(
