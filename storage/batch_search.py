@@ -17,6 +17,7 @@ from protocol.records.batch import (
     RecordBatch,
     read_batch,
 )
+from protocol.wire import Buffer
 from storage.damage.unreadable import read_range
 from storage.files import File
 
@@ -88,6 +89,19 @@ def end_of_batches(file: File, position: int, end: int, next_offset: int) -> tup
             break
         position += start
     return next_offset, position
+
+
+def find_last_gap(batches: Buffer, next_offset: int) -> int:
+    """Returns the offset of the last batch that does not continue the one before it; 0 if all do. The batches must be
+    whole, valid and of the current format. The first is expected at `next_offset`."""
+    position = gap_end = 0
+    while position < len(batches):
+        base_offset, length, _, _, _, _, delta = _BATCH_PREFIX.unpack_from(batches, position)
+        if base_offset > next_offset:
+            gap_end = base_offset
+        next_offset = base_offset + delta + 1
+        position += length + LOG_OVERHEAD_BYTES
+    return gap_end
 
 
 def batches_of(file: File, position: int, end: int, name: str) -> Iterator[RecordBatch]:

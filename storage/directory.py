@@ -620,6 +620,9 @@ class LogDirectories:
         future.update_high_watermark(current.high_watermark)
         # A log is not compacted while it is copied.
         future.first_dirty_offset = current.first_dirty_offset
+        # A future log has no manifest, so it forgets its gaps if the node restarts during the move.
+        future.producer_state.note_gap(max(current.producer_state.gap_end, current.first_dirty_offset or 0))
+        future.producer_state.remove_others(current.producer_state.producers, current.log_end_offset)
         path = self.of(current).file(marked_name(topic_partition, DirectoryKind.DELETE, self._new_uuid()))
         self._rename(current, current.directory, path)
         current.moved_to(path)

@@ -161,6 +161,7 @@ def _manifest_of(log: Log, start_offset: int) -> LogManifest:
         tuple((each.base_offset, each.size) for each in closed),
         log.unconfirmed_tail,
         log.damage.find_lost_start(log.local_start_offset),
+        log.producer_state.gap_end,
     )
 
 

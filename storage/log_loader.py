@@ -155,7 +155,9 @@ class LogLoader:
             self._leader_epochs.truncate_from_start(log_start_offset)
         # The snapshot at the first local segment has the producers and open transactions of the remote part.
         has_remote_part = self._leader_epochs.begin_before(local_start_offset)
-        self._load_producers(segments, log_start_offset if has_remote_part else local_start_offset, log_end_offset)
+        producers_start = log_start_offset if has_remote_part else local_start_offset
+        self._load_producers(segments, producers_start, log_end_offset, segments[-1].base_offset)
+        self._producer_state.note_gap(min(self._manifest.producers_gap_end, log_end_offset))
         if segments[-1].indexes_changed:
             segments[-1].spill_indexes()
         # A node may load thousands of logs that are never used.
@@ -362,8 +364,8 @@ class LogLoader:
         first = self._first_to_scan(segments)
         self._rewrite_small_files(segments, first)
         last_snapshot = self._producer_state.snapshots.read_latest_after(segments[first].base_offset)
-        self._load_producers(segments[:first], self._log_start_offset, segments[first].base_offset)
         next_offset = segments[first].base_offset
+        self._load_producers(segments[:first], self._log_start_offset, next_offset, next_offset)
         buffer = bytearray(CHUNK_BYTES)
         for number in range(first, len(segments)):
             following = segments[number + 1].base_offset if number + 1 < len(segments) else None
@@ -397,7 +399,9 @@ class LogLoader:
             if scan.problem is not None:
                 self._truncate(segments, number, scan)
                 break
-            if number + 1 < len(segments):
+            if following is not None:
+                if next_offset < following:
+                    self._producer_state.note_gap(following)
                 if is_unsealed:
                     segments[number].awaits_seal = True  # Its batches may not be on disk even now.
                 else:
@@ -478,11 +482,16 @@ class LogLoader:
 
     # producers
 
-    def _load_producers(self, segments: list[Segment], log_start_offset: int, end_offset: int) -> None:
-        """Brings the producer state to `end_offset`, from the latest snapshot and the batches behind it."""
+    def _load_producers(
+        self, segments: list[Segment], log_start_offset: int, end_offset: int, active_offset: int
+    ) -> None:
+        """Brings the producer state to `end_offset`, from the latest snapshot and the batches behind it. Those before
+        `active_offset` are in closed segments."""
         state = self._producer_state
         state.truncate_and_reload(log_start_offset, end_offset, self._now_ms)
         if state.map_end_offset < end_offset:
+            if self._config.is_compacted:
+                state.note_replay(active_offset)
             self._replay_offsets.append(replay_segments(state, segments, end_offset))
         self._snapshot_producers()
 

@@ -52,6 +52,8 @@ class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The closed and synced segments, each with its size in bytes."""
     unconfirmed_tail: UnconfirmedTail | None = None
     lost_start: LostStart | None = None
+    producers_gap_end: int = 0
+    """See `ProducerState.gap_end`."""
 
     def without_deleted(self, names: Collection[str]) -> LogManifest:
         """Drops the segments that the node itself was deleting or replacing. `names` are those in the log's folder."""

@@ -23,6 +23,7 @@ from typing import Any, Final
 
 from broker.environment.time_slicing import TimeSlicer, group_by
 from broker.metadata.registrations import Endpoint
+from broker.replication.follower.copied_producers import CopiedProducers
 from broker.replication.follower.fast_path import FastFetchLoop
 from broker.replication.follower.host import FollowerHost
 from broker.replication.follower.leader_connection import LeaderAccess, LeaderConnection
@@ -81,6 +82,7 @@ class ReplicaFetcher:
             self.machine, self._clock, self._manager.timeouts, self._manager.slow_directories, self._quota
         )
         self._last_came_s = self._clock.monotonic()
+        self._copied_producers = CopiedProducers(self._clock)
         self._asking: FetchRequest | None = None
         self._is_interrupted = False
         self._is_closing = False
@@ -200,6 +202,8 @@ class ReplicaFetcher:
             raise
         if response is not None:
             await self._take(response, is_full=request.session_epoch == INITIAL_EPOCH)
+        if self._copied_producers.due:
+            await self._copied_producers.forget_expired(self._connect())
 
     async def _pause(self, pause_s: float | None) -> None:
         """Waits until a partition is added, the time is up, or the pause of a partition is over."""
@@ -400,7 +404,7 @@ class ReplicaFetcher:
         if state.is_returning and not state.has_matched:
             self._manager.returned_followers[replica] = state.offset
         records: Any = data.records
-        is_cut_short = False
+        first_offset, is_cut_short = replica.log.log_end_offset, False
         try:
             if records:
                 is_cut_short = not await self._append_records(state, records)
@@ -424,6 +428,7 @@ class ReplicaFetcher:
             self._quota.record_of(replica.topic_partition, len(records or b""))
             replica.learn(data.high_watermark, data.log_start_offset)
             machine.appended(state, data.high_watermark, self._clock.monotonic(), is_cut_short=is_cut_short)
+            self._copied_producers.on_append(replica, first_offset, data.high_watermark, state.leader_epoch)
 
     async def _append_records(self, state: FetchState, records: Any) -> bool:
         """Appends the fetched records. Returns False if none could be used."""

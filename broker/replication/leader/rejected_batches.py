@@ -154,9 +154,12 @@ class RejectedBatches:
         """Returns the rejection for the batch's producer, if the log still waits for those sequences."""
         topic, partition = replica.topic_partition
         expected = _next_sequence(replica, batch)
+        may_skip = not replica.log.producer_state.knows_next_sequence(batch.producer_id)
         for each in (topic, replica.topic_id):
             refusal = self.refusals.get(_key(each, partition, batch))
-            if refusal is not None and (expected is None or refusal.covers(expected)):
+            if refusal is None:
+                continue
+            if expected is None or refusal.covers(expected) or (may_skip and _is_behind(refusal.first, expected)):
                 return refusal
         return None
 
