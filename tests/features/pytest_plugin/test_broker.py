@@ -89,12 +89,13 @@ def test_reports_the_lag_of_a_group(broker: Broker) -> None:
 def test_members_share_a_topic_and_go_on_after_a_reset(broker: Broker, protocol: str) -> None:
     settings = {"bootstrap.servers": broker.bootstrap_servers, "group.id": "g", "auto.offset.reset": "earliest"}
     members = [Consumer({**settings, "group.protocol": protocol}) for _ in range(2)]
-    read: list[bytes | None] = []
+    read = set()
 
     def are_done() -> bool:
         messages = [member.poll(0.05) for member in members]
-        read.extend(each.value() for each in messages if each is not None and each.error() is None)
-        return read.count(value.encode()) >= 2 and all(len(member.assignment()) == 1 for member in members)
+        records = (each for each in messages if each is not None and each.error() is None)
+        read.update((each.partition(), each.offset()) for each in records if each.value() == value.encode())
+        return len(read) >= 2 and all(len(member.assignment()) == 1 for member in members)
 
     for value in ("before", "after"):
         broker.reset()
@@ -104,8 +105,8 @@ def test_members_share_a_topic_and_go_on_after_a_reset(broker: Broker, protocol:
         for member in members:
             member.subscribe(["orders"])
         wait_until(are_done, "a partition for each")
-        # A client can still hand out a record that it has fetched before the reset, so the broker is asked too.
-        assert read.count(value.encode()) == 2
+        # librdkafka can hand out a record from before the reset, or a later one twice (docs/testing.md).
+        assert read == {(0, 0), (1, 0)}
         assert [each.value for each in broker.records("orders")] == [value.encode()] * 2
         read.clear()
         broker.wait_until_consumed("orders", "g")
