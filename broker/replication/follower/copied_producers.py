@@ -2,7 +2,7 @@
 
 A log does not say when a batch arrived, so a copy revives every producer that the log ever had, for a whole
 producer.id.expiration.ms. The records' timestamps cannot tell which have expired, because those of a backfill are old
-too. So the follower sends DescribeProducers, which Apache Kafka answers as well, before the fetch that can bring it into
+too. So the follower sends DescribeProducers, which Apache Kafka answers too, before the fetch that can bring it into
 the ISR. Without an answer it keeps them all, and `ProducerState.gap_end` lets them continue.
 """
 

@@ -56,7 +56,7 @@ REFUSALS_MAX: Final = 20
 """The limit on consecutive sequence errors: a leader that was deposed without knowing it never returns this many."""
 
 _WRITTEN: Final = frozenset({ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER})
-_SEQUENCE_LOST: Final = frozenset(
+SEQUENCE_LOST: Final = frozenset(
     {ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.UNKNOWN_PRODUCER_ID, ErrorCode.INVALID_PRODUCER_EPOCH}
 )
 
@@ -340,7 +340,7 @@ class Producer(Client):
                 if code in _WRITTEN:
                     self._register.acknowledged(partition, answer.base_offset, batch.values, self.name)
                     return True
-                refusals = refusals + 1 if code in _SEQUENCE_LOST else 0
+                refusals = refusals + 1 if code in SEQUENCE_LOST else 0
                 if refusals > REFUSALS_MAX:
                     self._register.violation(f"{self.name} is told {code.name} for {batch.values[0][:30]!r}")
                     return False
@@ -369,7 +369,7 @@ class PipeliningProducer(Producer):
                 self._register.acknowledged(partition, offset, batch.values, self.name)
             del waiting[:written]
             first = ErrorCode(answers[0].error_code) if answers and answers[0] is not None else ErrorCode.NONE
-            refusals = refusals + 1 if not written and first in _SEQUENCE_LOST else 0
+            refusals = refusals + 1 if not written and first in SEQUENCE_LOST else 0
             if refusals > REFUSALS_MAX:
                 self._register.violation(f"{self.name} is told {first.name} for {waiting[0].values[0][:30]!r}")
                 return

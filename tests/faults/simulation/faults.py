@@ -35,12 +35,14 @@ from tests.faults.simulation.plan import (
     LAST_REPLICA_FAULTS,
     LASTING_NODE_FAULTS,
     OBJECT_FAULTS,
+    QUIET_FAULTS,
     SECTOR_FAULTS,
     STORE_FAULTS,
     TIERING_FAULTS,
     UNRELIABLE_STORE_FAULTS,
     Plan,
 )
+from tests.faults.simulation.quiet_producers import PRICES
 
 if TYPE_CHECKING:
     from tests.faults.simulation.world import World
@@ -65,7 +67,7 @@ HELP: Final = {
 ALL: Final = (
     *ALWAYS, *WITH_DIRECTORIES, *WITH_VOTERS, *WITH_POWER, *WITH_ELIGIBLE_LEADERS, *WITH_WORKERS, *LAST_REPLICA_FAULTS,
     *ELECTION_FAULTS, *BACKUP_FAULTS, *STORE_FAULTS, *COMBINED_FAULTS, *OBJECT_FAULTS, *TIERING_FAULTS,
-    *DIRECTORY_FAULTS, *UNRELIABLE_STORE_FAULTS, *SECTOR_FAULTS, *LASTING_NODE_FAULTS, *BACKLOG_FAULTS,
+    *DIRECTORY_FAULTS, *UNRELIABLE_STORE_FAULTS, *SECTOR_FAULTS, *LASTING_NODE_FAULTS, *BACKLOG_FAULTS, *QUIET_FAULTS,
 )  # fmt: skip
 SUPERVISE_S: Final = 0.25
 FAULTS_MAX: Final = 25
@@ -477,6 +479,20 @@ class Faults:
         if leader is None or len(others) < plan.min_insync:
             return None
         return self._reassign_to(partition, self._rng.sample(others, min(len(others), plan.replication_factor)))
+
+    def _move_prices(self) -> str | None:
+        plan = self._world.plan
+        return self._reassign_to((PRICES, 0), self._rng.sample(plan.brokers, plan.replication_factor))
+
+    def _move_prices_directory(self) -> str | None:
+        leader = self._leader((PRICES, 0))
+        return leader and self._move_to_directory(leader, (PRICES, 0), self._rng.choice(leader.directories))
+
+    def _kill_prices_leader(self) -> str | None:
+        if (leader := self._leader((PRICES, 0))) is None:
+            return None
+        leader.end(with_power=True)
+        return str(leader)
 
     def _reassign_freely(self) -> str | None:
         """To any number of replicas, also below min.insync.replicas, and whether or not a reassignment is running."""

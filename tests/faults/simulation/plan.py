@@ -9,6 +9,7 @@ from typing import Final
 
 from config.backup_secret import SECRET_BYTES, SECRET_KEY, BackupSecret, parse_secret
 from tests.faults.simulation.clients import BATCH_MAX, PLENTY
+from tests.faults.simulation.quiet_producers import EXPIRY_PROPERTIES
 
 
 @dataclass(frozen=True)
@@ -66,6 +67,7 @@ class Plan:
     """Whether damaged objects of the backup stay so, until the cluster repairs the backup."""
     is_combined: bool = field(default=False, repr=False)
     """Whether files and objects may be damaged. Such a run has a `Resumer`, and `KeptRecordsCheck` watches it."""
+    has_quiet_producers: bool = field(default=False, repr=False)
     has_replication_listener: bool = field(default=False, repr=False)
     pause_max_s: float = field(default=math.inf, repr=False)
     """Limits a producer's pauses, which grow to 20 times `think_s` if it pipelines and has written plenty."""
@@ -159,6 +161,10 @@ BACKLOG_FAULTS: Final = ("return_after_kill", "return_after_stop", "return_after
 BACKLOG_FLOOR: Final = {"acknowledged": 50, "faults": 2, "long recoveries": 1}
 BACKLOG_PROPERTIES: Final = {"replica.lag.time.max.ms": "30000", "replica.fetch.max.bytes": "1"}
 BACKLOG_PAUSE_MAX_S: Final = 0.15
+QUIET_PRODUCERS: Final = range(14_000_000, 15_000_000)
+"""Producers of a compacted topic expire, and write again on new replicas. In odd seeds, leaders do not list them."""
+QUIET_FAULTS: Final = (*("move_prices",) * 4, "move_prices_directory", "kill_prices_leader", "roll")
+QUIET_FLOOR: Final = {"faults": 5, "writes after the expiry": 8}
 CLIENTS_PORT: Final = 9092
 REPLICATION_PORT: Final = 9094
 SYNC_FAULTS: Final = (*("fail_sync",) * 5, "kill_leader", "isolate")
@@ -231,6 +237,8 @@ def is_encrypted(seed: int) -> bool:
 
 def _plan_of_range(seed: int, rng: random.Random) -> Plan:
     plan = draw_plan(rng)
+    if seed in QUIET_PRODUCERS:
+        return _with_quiet_producers(plan, rng)
     if seed in BACKLOGS:
         return _with_backlogs(plan, rng)
     if seed in IMPAIRED:
@@ -336,6 +344,26 @@ def with_lasting_faults(plan: Plan, rng: random.Random) -> Plan:
     )
 
 
+def _with_quiet_producers(plan: Plan, rng: random.Random) -> Plan:
+    """The usual producers are left out, because they may retry for longer than the short expiry."""
+    plan = replace(plan, producers=0, committers=0, members=0, recreators=0, transactors=0, copiers=0, tables=0)
+    return replace(
+        plan,
+        controllers=(1,),
+        brokers=(1, 2, 3),
+        left_out=0,
+        replication_factor=rng.choice((1, 2)),
+        min_insync=1,
+        partitions=1,
+        has_quiet_producers=True,
+        kinds=QUIET_FAULTS,
+        faults=12,
+        calm_s=6.0,
+        floor=QUIET_FLOOR,
+        properties={**plan.properties, **EXPIRY_PROPERTIES},
+    )
+
+
 def _with_backlogs(plan: Plan, rng: random.Random) -> Plan:
     return replace(
         with_lasting_faults(plan, rng),
@@ -404,6 +432,8 @@ def _left_out(seed: int) -> tuple[str, ...]:
 
 def counts_for(seed: int) -> dict[str, int]:
     """Returns the minimum of each event for a run of this seed to count."""
+    if seed in QUIET_PRODUCERS:
+        return QUIET_FLOOR
     if seed in BACKLOGS:
         return BACKLOG_FLOOR
     if seed in IMPAIRED:

@@ -17,6 +17,7 @@ from tests.faults.simulation.plan import (
     IMPAIRED,
     POWER,
     QUEUES,
+    QUIET_PRODUCERS,
     REPAIRS,
     SCHEDULED,
     TIERED,
@@ -31,7 +32,7 @@ SHORT: Final = (
     4, 10, 13, 3, 9, 16, 27, 31, 39, 2003725, FOCUSED[2], QUEUES[1], QUEUES[3], SCHEDULED[1], ELECTIONS[9],
     ELECTIONS[23], BACKUPS[0], BACKUPS[1], TIERED[2], TIERED[3], COMBINED[310], COMBINED[330], COMBINED[332],
     DAMAGED_BACKUPS[0], UNRELIABLE_STORES[1], REPAIRS[0], REPAIRS[1], BAD_DISKS[0], BAD_DISKS[1], IMPAIRED[0],
-    IMPAIRED[1], BACKUPS[ENCRYPTED], DAMAGED_BACKUPS[ENCRYPTED], BACKLOGS[0],
+    IMPAIRED[1], BACKUPS[ENCRYPTED], DAMAGED_BACKUPS[ENCRYPTED], BACKLOGS[0], *QUIET_PRODUCERS[5:7],
 )  # fmt: skip
 """In `make test-all`, and a few in `make test`. Together they have most faults and every size of a cluster."""
 FIXED: Final = (
@@ -52,6 +53,7 @@ FIXED: Final = (
     *BAD_DISKS[:40],
     *IMPAIRED[:40],
     *BACKLOGS[:20],
+    *QUIET_PRODUCERS[:20],
 )
 """In `make sim`."""
 

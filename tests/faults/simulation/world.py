@@ -64,6 +64,7 @@ from tests.faults.simulation.plan import (
     plan_of,
 )
 from tests.faults.simulation.queue_history import QueueHistory
+from tests.faults.simulation.quiet_producers import PRICES, PRICES_CONFIGS, QuietProducers, hiding_producers
 from tests.faults.simulation.recovery_faults import RecoveryFaults
 from tests.faults.simulation.recreator import PipeliningRecreator, Recreator
 from tests.faults.simulation.register import Register, Violation
@@ -178,6 +179,7 @@ class World:
         self.machines: list[Machine] = []
         self.clients: list[Client] = []
         self.producers: list[Producer] = []
+        self.quiet_producers: list[QuietProducers] = []
         self.consumers: list[Consumer] = []
         self.rereaders: list[Rereader] = []
         self.committers: list[Committer] = []
@@ -303,6 +305,7 @@ class World:
             # Simulated logs and requests are small, and would never reach this code otherwise.
             stack.enter_context(small_index_pages())
             stack.enter_context(patch("broker.api.handlers.fetch_without_session.IDLE_FROM", 1))
+            stack.enter_context(hiding_producers(self.plan.has_quiet_producers and self.seed % 2))
             stack.enter_context(self.raft_check.listening())
             stack.enter_context(self.replica_check.listening())
             stack.enter_context(self.comparison_check.listening())
@@ -374,7 +377,7 @@ class World:
                 "transaction.state.log.replication.factor": str(plan.replication_factor),
                 "transaction.state.log.min.isr": str(plan.min_insync),
                 "default.replication.factor": str(plan.replication_factor),
-                **(CLEANING if plan.tables else {}),
+                **(CLEANING if plan.tables or plan.has_quiet_producers else {}),
                 **(self._queue_properties() if plan.workers else {}),
                 **(self._tiering_properties() if plan.is_tiered else {}),
                 **plan.properties,
@@ -424,7 +427,8 @@ class World:
     @property
     def writers(self) -> tuple[Client, ...]:
         members = *self.members, *self.static_members
-        return (*self.producers, *self.committers, *members, *self.recreators, *self.transactors, *self.tables)
+        producers = *self.producers, *self.quiet_producers
+        return (*producers, *self.committers, *members, *self.recreators, *self.transactors, *self.tables)
 
     @property
     def brokers(self) -> list[Machine]:
@@ -483,6 +487,8 @@ class World:
             return {**TIERED_TOPIC, "internal.segment.bytes": str(TIERED_SEGMENT_BYTES[topic])}
         if topic == DEAD_LETTERS:
             return {"errors.deadletterqueue.group.enable": "true"}
+        if topic == PRICES:
+            return PRICES_CONFIGS
         if topic != TABLE:
             return {}
         return {
@@ -510,6 +516,9 @@ class World:
             options = {"think_s": plan.think_s, "uses_clock": bool(plan.queue_settings), **common}
             options["age_ms"] = 0 if number else plan.records_age_ms
             self.producers.append(self.client(f"producer{number}", producer, pause_max_s=plan.pause_max_s, **options))
+        if plan.has_quiet_producers:
+            options = {"counts": self.counts, "age_ms": plan.records_age_ms}
+            self.quiet_producers.append(self.client("quiet-producers", QuietProducers, **options))
         for number in range(plan.consumers):
             self.consumers.append(self.client(f"consumer{number}", Consumer, **common))
         for number in range(plan.committers):
@@ -579,6 +588,8 @@ def _partitions(plan: Plan) -> dict[str, int]:
         partitions[LEDGER] = LEDGER_PARTITIONS
     if plan.tables:
         partitions[TABLE] = TABLE_PARTITIONS
+    if plan.has_quiet_producers:
+        partitions[PRICES] = 1
     if plan.copiers:
         partitions[COPIES] = plan.partitions
     if plan.workers:
