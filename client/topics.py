@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -214,15 +215,18 @@ def partitions_to_write(client: Client, topic: str) -> tuple[int, bool]:
         check(found.error_code, topic_name_problem(topic), "create" if creates else "write", topic=topic)
         return len(found.partitions)
 
-    until = time.monotonic() + CREATION_S
+    until = math.inf
     while True:
+        # Only a request that began after the wait shows that the topic has not come.
+        is_last = time.monotonic() > until
         try:
             return client.retry(attempt), creates
         except RefusedError as error:
             # Apache Kafka also returns this code while it creates the topic.
-            if error.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION or time.monotonic() > until:
+            if error.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION or is_last:
                 raise
             if creates:
+                until = min(until, time.monotonic() + CREATION_S)
                 time.sleep(CREATION_PAUSE_S)
             creates = True
 

@@ -100,6 +100,8 @@ def _outcome(address: Address, settings: Settings, attempt: _Attempt) -> tuple[O
     if speaks_tls and protocol not in OVER_TLS:
         return Outcome.WANTS_TLS, said
     plain = _attempt(address, settings.client_id, _without_login(settings.security) if speaks_tls else OPEN)
+    if protocol not in OVER_SASL and speaks_tls == (protocol in OVER_TLS) and plain.error is None:
+        return _outcome(address, settings, plain)  # The same attempt has now succeeded.
     if protocol in OVER_TLS and not speaks_tls and plain.agreed:
         return Outcome.NO_TLS, said
     if speaks_tls and isinstance(error, HandshakeError):
@@ -107,10 +109,11 @@ def _outcome(address: Address, settings: Settings, attempt: _Attempt) -> tuple[O
     if protocol in OVER_SASL and isinstance(error, AuthenticationError | UnsupportedVersionError):
         # A listener without SASL serves anonymous clients and rejects the SASL handshake.
         return (Outcome.NO_LOGIN if plain.agreed and plain.error is None else Outcome.LOGIN_FAILS), said
-    if attempt.agreed and protocol not in OVER_SASL:
-        return Outcome.WANTS_LOGIN, said
     if isinstance(error, TimeoutError):
         return Outcome.SILENT, said
+    if attempt.agreed and protocol not in OVER_SASL:
+        # A listener with SASL closes the connection at the first other request.
+        return Outcome.WANTS_LOGIN, said
     if speaks_tls:
         return Outcome.TLS_FAILS, said
     if "HTTP" in said:

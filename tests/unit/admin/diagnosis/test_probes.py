@@ -163,3 +163,18 @@ def test_tls_where_the_client_has_none_and_the_reverse(tmp_path: Path) -> None:
         assert outcome(address, of_others) is Outcome.TLS_FAILS
     with broker().running() as node:
         assert outcome(Address(HOST, node.port), with_tls) is Outcome.NO_TLS
+
+
+@pytest.mark.parametrize(
+    ("errors", "expected"),
+    [
+        ([TimeoutError(), TimeoutError()], Outcome.SILENT),
+        ([TimeoutError(), None], Outcome.ANSWERS),
+        ([ConnectionResetError(), None], Outcome.ANSWERS),
+    ],
+)
+def test_a_busy_broker_is_not_taken_for_one_with_sasl(errors, expected, monkeypatch):
+    attempts = (probes._Attempt(agreed=True, error=each) for each in errors)
+    monkeypatch.setattr(probes, "_attempt", lambda *_: next(attempts))
+    with broker().running() as running:
+        assert outcome(Address(HOST, running.port)) is expected
