@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import sys
 from collections.abc import Callable
-from functools import cached_property, lru_cache, partial
+from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Final
 
 import msgspec
@@ -13,8 +13,9 @@ import msgspec
 from admin import formats
 from admin.columns import Data, Records
 from client.errors import ClientError
+from client.schemas.decoder import LenientDecoder
 from client.schemas.errors import SerializationError, UnknownSchemaError
-from client.schemas.wire import Headers, SchemaId, Source, names_schema
+from client.schemas.wire import SchemaId, Source
 from commands.records.options import CSV
 from commands.records.printer import Print
 from commands.schemas.locator import registry_of, with_remedy
@@ -22,7 +23,7 @@ from common.escaping import escape
 from protocol.records.record import Header
 
 if TYPE_CHECKING:
-    from client.schemas.serde import Serde
+    from client.schemas.serde import Decoded, Serde
     from schemas.field_types import FieldType
 
 TIMEOUT_S: Final = 5.0
@@ -51,6 +52,7 @@ class RecordDecoder:
         self._is_copy = is_copy
         self._quotes_text = quotes_text
         self._get_type = lru_cache(SCHEMAS_MAX)(self._find_type)
+        self._decoder = LenientDecoder(self._open_serde)
         self._warned: set[str] = set()
         self._registry = registry_of(options, TIMEOUT_S) if options.decode else None
 
@@ -68,10 +70,11 @@ class RecordDecoder:
             ]
         if not self._uses_schemas:
             return column
+        decode = self._decoder.decode
         return [
             data
-            if data is None or not (headers or data[:1] == b"\0")
-            else self._decode(data, source, headers, records, at)
+            if (found := decode(data, source, headers)) is None
+            else self._json_of(found, source, records, at) or data
             for at, (data, headers) in enumerate(zip(column, records.headers(), strict=True))
         ]
 
@@ -98,18 +101,12 @@ class RecordDecoder:
         is_bare = isinstance(value, str) and not (self._quotes_text and part in ("key", "value"))
         return value.encode() if is_bare else msgspec.json.encode(value)
 
-    def _decode(self, data: bytes, source: Source, headers: Headers, records: Records, at: int) -> bytes:
-        if not names_schema(data, headers, source.part) or self._serde is None:
-            return data
-        try:
-            decoded = self._serde.decode_or_explain(data, source, headers)
-        except SerializationError as error:
+    def _json_of(self, decoded: Decoded | SerializationError, source: Source, records: Records, at: int) -> Data:
+        if isinstance(decoded, SerializationError):
             # Without `--decode`, a number that looks like an unknown id is no news.
-            if self._options.decode or not isinstance(error, UnknownSchemaError):
-                self._warn_about(records, at, source.part, f"names a schema, but {error}")
-            return data
-        if decoded is None:
-            return data
+            if self._options.decode or not isinstance(decoded, UnknownSchemaError):
+                self._warn_about(records, at, source.part, f"names a schema, but {decoded}")
+            return None
         if self._options.format != CSV:
             return decoded.json_with_message if self._is_copy else decoded.json
         typed = TypedJson(decoded.json)
@@ -117,11 +114,9 @@ class RecordDecoder:
         return typed
 
     def _find_type(self, schema_id: SchemaId, subject: str, message: str | None) -> FieldType:
-        assert self._serde is not None
-        return self._serde.registry.schema(schema_id, subject).value_type(message)
+        return self._decoder.serde.registry.schema(schema_id, subject).value_type(message)
 
-    @cached_property
-    def _serde(self) -> Serde | None:
+    def _open_serde(self) -> Serde:
         from client.schemas.serde import Serde
 
         try:
@@ -129,7 +124,7 @@ class RecordDecoder:
             return Serde(registry, self._warn_about_registry)
         except ClientError as error:
             self._warn(str(error), str(error))
-            return None
+            raise
 
     def _warn_about_registry(self, error: ClientError) -> None:
         self._warn(f"names a schema, but {error}".translate(_WITHOUT_DIGITS), with_remedy(error))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from client.errors import ClientError
+from client.schemas.decoder import LenientDecoder
 from client.schemas.serde import Decoded, Serde
 from client.schemas.wire import Headers, SchemaId, Source, names_schema, schema_header, schema_id_in
 from protocol.records.record import Record
@@ -30,17 +31,14 @@ def for_copy(data: bytes | None) -> bytes | None:
 
 class RecordDecoder:
     def __init__(self, serde: Serde, topic: str) -> None:
-        self._serde = serde
+        self._decoder = LenientDecoder(lambda: serde)
         self._keys, self._values = Source(topic, "key"), Source(topic, "value")
 
     def decoded(self, record: Record) -> Record:
         """Decodes the record in place and returns it. Data is unchanged if its schema is unavailable or does not
         match."""
-        headers = record.headers
-        if record.key is not None and (headers or record.key[:1] == b"\0"):
-            record.key = self._json(record.key, self._keys, headers)
-        if record.value is not None and (headers or record.value[:1] == b"\0"):
-            record.value = self._json(record.value, self._values, headers)
+        record.key = self._json(record.key, self._keys, record.headers)
+        record.value = self._json(record.value, self._values, record.headers)
         return record
 
     def why_not(self, data: bytes | None, headers: Headers = (), part: str = "value") -> str:
@@ -48,7 +46,7 @@ class RecordDecoder:
         if data is None or isinstance(data, Json) or not names_schema(data, headers, part):
             return ""
         try:
-            self._serde.read(data, self._keys if part == "key" else self._values, headers)
+            self._decoder.serde.read(data, self._keys if part == "key" else self._values, headers)
         except ClientError as error:
             if schema_header(part, headers) is not None:
                 return f"A header names the schema of the {part}, but {error}"
@@ -57,9 +55,9 @@ class RecordDecoder:
             )
         return ""
 
-    def _json(self, data: bytes, source: Source, headers: Headers) -> bytes:
-        found = self._serde.decode(data, source, headers)
-        if found is None:
+    def _json(self, data: bytes | None, source: Source, headers: Headers) -> bytes | None:
+        found = self._decoder.decode(data, source, headers)
+        if data is None or not isinstance(found, Decoded):
             return data
         json = Json(found.json)
         json.decoded, json.stored = found, data
