@@ -12,6 +12,7 @@ from client.errors import ClientError
 from client.schemas.languages import language_of
 from client.schemas.registry import AVRO, Definition, Registry
 from client.schemas.serde import Serde, Target
+from client.schemas.wire import Source, schema_id_in
 
 
 def convert(request: Decode | Encode) -> bytes:
@@ -19,10 +20,21 @@ def convert(request: Decode | Encode) -> bytes:
     with Registry(request.registry_url) as registry:
         try:
             if isinstance(request, Decode):
-                return Serde(registry).read(request.data).json
+                return _decode(Serde(registry), request)
             return Serde(registry).encode(request.json, _target(registry, request))
         except ClientError as error:
             raise ConversionError(f"this cannot be {type(request).__name__.lower()}d: {error}") from None
+
+
+def _decode(serde: Serde, request: Decode) -> bytes:
+    if request.topic is not None:
+        return serde.read(request.data, Source(request.topic, request.part), request.headers).json
+    try:
+        return serde.read(request.data).json
+    except ClientError as error:
+        if schema_id_in(request.data) is not None:
+            raise
+        raise ClientError(f"{error}. If a header has the id, pass the whole record: decode(record)") from None
 
 
 def _target(registry: Registry, request: Encode) -> Target:

@@ -12,13 +12,16 @@ BARNABAS_TEST_TIMEOUT_FACTOR multiplies these times, and every `timeout`.
 from __future__ import annotations
 
 import asyncio
+import datetime
 import json
 import time
 import zlib
 from abc import ABC, abstractmethod
 from collections.abc import Generator, Iterable, Mapping
+from decimal import Decimal
 from difflib import get_close_matches
 from typing import Any, NoReturn, TypeVar
+from uuid import UUID
 
 from . import clock
 from .arguments import check_arguments, header_pairs, setting_texts, to_bytes
@@ -27,6 +30,7 @@ from .members import Member
 from .messages import ClearFaults, ConfigureGroup, CreateTopic, Decode, Encode, Fault, Produce, Record, Refusals, Topics
 from .queries import PAUSE_S, Queries, retry
 from .timeouts import scale_timeout
+from .values import to_json
 
 __tracebackhide__ = True  # pytest shows the test's line instead of these frames.
 
@@ -69,19 +73,24 @@ class Helpers(ABC):
         return f"http://{self._first.rest_port}"
 
     @check_arguments
-    def decode(self, data: bytes | None) -> Any:
-        """Decodes a key or value with a schema id into JSON-like objects: `decode(record.value)`. None stays None.
+    def decode(self, data: bytes | Record | None, *, key: bool = False) -> Any:
+        """Decodes a record's value, or with `key` its key, into JSON-like objects. None stays None.
 
-        Raises BrokerError if its schema is not in this registry.
+        The bytes alone suffice unless a header names their schema: `decode(record.value)`. Raises BrokerError if the
+        schema is not in this registry.
         """
-        if data is None:
+        content = (data.key if key else data.value) if isinstance(data, Record) else data
+        if content is None:
             return None
-        return json.loads(self._first.process.ask(Decode(self.schema_registry_url, bytes(data)), bytes))
+        request = Decode(self.schema_registry_url, bytes(content), part="key" if key else "value")
+        if isinstance(data, Record):
+            request.topic, request.headers = data.topic, data.headers
+        return json.loads(self._first.process.ask(request, bytes))
 
     @check_arguments
     def encode(
         self,
-        value: str | float | bool | dict[str, Any] | list[Any] | None,
+        value: str | float | bool | Decimal | datetime.date | datetime.time | UUID | dict[str, Any] | list[Any] | None,
         subject: str,
         schema: str | None = None,
         *,
@@ -92,7 +101,7 @@ class Helpers(ABC):
         `schema` is the text of a schema to register first. `message` selects a Protobuf message. Raises BrokerError if
         the value does not match the schema.
         """
-        request = Encode(self.schema_registry_url, json.dumps(value).encode(), subject, schema, message)
+        request = Encode(self.schema_registry_url, to_json(value).encode(), subject, schema, message)
         data: bytes = self._first.process.ask(request, bytes)
         return data
 

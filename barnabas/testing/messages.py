@@ -122,6 +122,10 @@ class Decode:
 
     registry_url: str
     data: bytes
+    topic: str | None = None
+    """None if the record is not known."""
+    part: str = "value"
+    headers: list[tuple[str, bytes | None]] = field(default_factory=list)
 
 
 @dataclass
