@@ -90,6 +90,12 @@ class RangeReader:
                 cause = self._cause or "its leader does not respond"
                 raise UnreachableError(f"{next(iter(self._remaining))} cannot be read: {cause}")
 
+    def read_first_parts(self, ranges: Mapping[TopicPartition, range]) -> Iterator[RangePart]:
+        """Yields as much of each range as one fetch brings. Raises ClientError."""
+        for part in self.read(ranges):
+            self.drop(part.partition)
+            yield part
+
     def drop(self, partition: TopicPartition) -> None:
         """Ends a range early."""
         self._remaining.pop(partition, None)

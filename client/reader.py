@@ -54,6 +54,8 @@ class FetchConfig(NamedTuple):
     """Whether the cluster may auto-create a missing topic."""
     idle_wait_ms: int = 0
     """The wait of a fetch doubles up to this while no records come. A broker still responds at the first record."""
+    prefetches: bool = True
+    """Whether the next fetch is sent before the caller has seen the last. A caller that seeks would waste it."""
 
 
 def waiting_text(topic: str) -> str:
@@ -168,7 +170,8 @@ class Reader:
         for id, link in list(self._connections.items()):
             if link.sent is not None and self._clock() > link.due:
                 self._disconnect(id, "no answer in time")
-        self._send_fetches()
+        if self._config.prefetches:
+            self._send_fetches()
         return fetched
 
     # Brokers.

@@ -4,19 +4,21 @@ from __future__ import annotations
 
 import time
 from bisect import bisect_left
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
-from typing import Any, Final, NamedTuple
+from typing import Any, BinaryIO, Final, NamedTuple
 
 from admin.columns import Records
-from admin.offsets import OffsetSpec, OffsetSpecKind, resolve_offsets
+from admin.offsets import END, OffsetSpec, OffsetSpecKind, resolve_offsets
+from client.advice import command
 from client.client import Client
 from client.errors import ClientError
 from client.offsets import EARLIEST, Offsets
 from commands.connecting.librdkafka import as_client_errors, text_of, warn
 from commands.records.printer import Print
 from commands.records.read_loop import ReadLoop
-from commands.records.selection import Selection
+from commands.records.selection import Selection, describe_partitions
+from commands.records.time_range import TimeRange
 from protocol.ids import TopicPartition
 
 DISCOVERY_INTERVAL_S: Final = 10.0
@@ -28,25 +30,40 @@ class Bounds(NamedTuple):
 
     offsets: Mapping[TopicPartition, int] = {}
     """The exclusive end offsets."""
-    time_ms: int | None = None
-    """Stop before the first record with this timestamp or later, or at the log's end once this time has passed."""
     is_end_enough: bool = False
     """Whether a partition is done at the end of its log, regardless of the offset."""
+    unstable: Collection[TopicPartition] = ()
+    """The partitions in which an open transaction hid offsets before the end from a read_committed consumer."""
+    times: TimeRange | None = None
+    find_later: Callable[[], Bounds] | None = None
+    """If `times` ends in the future: returns the ends of the logs, once that time has come."""
 
     @property
     def are_there(self) -> bool:
-        return bool(self.offsets) or self.time_ms is not None
+        return bool(self.offsets) or self.times is not None
 
 
-def bounds_of(client: Client, partitions: Collection[TopicPartition], until: OffsetSpec | None, now_ms: int) -> Bounds:
-    """Returns the bounds of an offset spec."""
-    if until is None:
-        return Bounds()
-    if until.kind is OffsetSpecKind.TIME and until.value > now_ms:
-        return Bounds(time_ms=until.value)
+def offset_bounds(
+    client: Client, partitions: Collection[TopicPartition], until: OffsetSpec, *, reads_committed: bool
+) -> Bounds:
     if until.kind is OffsetSpecKind.OFFSET:
         return Bounds(dict.fromkeys(partitions, until.value))
-    return Bounds(resolve_offsets(client, partitions, until), is_end_enough=True)
+    ends = resolve_offsets(client, partitions, until)
+    stable = resolve_offsets(client, partitions, END, reads_committed=True) if reads_committed else ends
+    return Bounds(ends, is_end_enough=True, unstable={each for each in ends if stable[each] < ends[each]})
+
+
+def time_bounds(
+    client: Client, partitions: Collection[TopicPartition], times: TimeRange, *, reads_committed: bool
+) -> Bounds:
+    def find_ends() -> Bounds:
+        return offset_bounds(client, partitions, END, reads_committed=reads_committed)._replace(times=times)
+
+    return find_ends() if _is_past(times) else Bounds(times=times, find_later=find_ends)
+
+
+def _is_past(times: TimeRange) -> bool:
+    return time.time() * 1000 >= times.until_ms
 
 
 class BoundedReadLoop(ReadLoop):
@@ -68,8 +85,8 @@ class BoundedReadLoop(ReadLoop):
         self._bounds = bounds
         self._print_records = print_records
         self._done: set[TopicPartition] = set()
-        self._at_end: set[TopicPartition] = set()
-        """The partitions that were at their end in the last fetch."""
+        self._at_end: Offsets = {}
+        """The positions of the partitions that were at their end in the last fetch."""
         self._assigned: set[TopicPartition] | None = None
         """None if it must be queried."""
         self._looks_next_s = time.monotonic() + DISCOVERY_INTERVAL_S
@@ -88,15 +105,40 @@ class BoundedReadLoop(ReadLoop):
         where = records.partition
         if not self._bounds.are_there:
             return records
-        self._at_end.discard(where)
         if where in self._done:
             return records.part(0, 0)
-        count = self._count_before_end(records)
-        if count < len(records):
+        self._at_end.pop(where, None)
+        end = self._bounds.offsets.get(where)
+        if end is not None and records.next_offset > end:
+            records = records.part(0, bisect_left(records.offsets(), end))
             self._leave(where)
-        elif records.next_offset == self._bounds.offsets.get(where):
+        elif records.next_offset == end:
             self._done.add(where)
-        return records.part(0, count)
+        if self._bounds.times is not None and records:
+            records, has_ended = self._bounds.times.select(records, end)
+            if has_ended:
+                self._leave(where)
+        return records
+
+    def run(self, output: BinaryIO) -> None:
+        super().run(output)
+        if self.stopped_by is None and self.count != self._maximum:
+            self._warn_of_early_ends()
+
+    def _warn_of_early_ends(self) -> None:
+        bounds = self._bounds
+        held = [each for each, at in self._at_end.items() if each in bounds.unstable and at < bounds.offsets[each]]
+        if held:
+            warn(
+                f"An open transaction has ended the output early in {describe_partitions(held)}: all records from its "
+                f"start on are missing. `{command('explain', 'partition', names=[str(min(held))])}` shows it"
+            )
+        if bounds.times is not None and bounds.times.incomplete:
+            remedy = "A group stops at the first later record" if self._has_group else "--full-scan reads to the end"
+            warn(
+                f"Reading may have stopped early in {describe_partitions(bounds.times.incomplete)}: if timestamps are "
+                f"out of order, the rest of the log can have more records of this time. {remedy}"
+            )
 
     def text_of(self, records: Records) -> bytes:
         return self._print_records(records)
@@ -106,9 +148,15 @@ class BoundedReadLoop(ReadLoop):
             if not self._has_group and time.monotonic() > self._looks_next_s:
                 self._discover_partitions()
             return False
-        done = self._done
-        if self._bounds.time_ms is not None and time.time() * 1000 >= self._bounds.time_ms:
-            done = done | self._at_end
+        done, times = self._done, self._bounds.times
+        if self._bounds.find_later is not None and times is not None and _is_past(times):
+            try:
+                self._bounds = self._bounds.find_later()
+            except ClientError as error:
+                warn(error)
+                self._bounds = Bounds(is_end_enough=True, times=times)
+            ends, unstable = self._bounds.offsets, self._bounds.unstable
+            done.update(each for each, at in self._at_end.items() if at >= ends.get(each, at) or each in unstable)
         if self._assigned is None and done:
             self._assigned = {TopicPartition(each.topic, each.partition) for each in self._consumer.assignment()}
         return self._assigned is not None and (bool(self._assigned) or not self._has_group) and self._assigned <= done
@@ -135,18 +183,11 @@ class BoundedReadLoop(ReadLoop):
             return not self._bounds.are_there
         if code != self._library.KafkaError._PARTITION_EOF:
             return super().ends_with(message)
-        self._at_end.add(where)
+        if where not in self._done:
+            self._at_end[where] = message.offset()
         if self._bounds.is_end_enough or message.offset() >= self._bounds.offsets.get(where, message.offset() + 1):
             self._done.add(where)
         return False
-
-    def _count_before_end(self, records: Records) -> int:
-        limit, time_ms = self._bounds.offsets.get(records.partition), self._bounds.time_ms
-        if time_ms is not None:
-            return next((index for index, time in enumerate(records.timestamps()) if time >= time_ms), len(records))
-        if limit is None or records.next_offset <= limit:
-            return len(records)
-        return bisect_left(records.offsets(), limit)
 
     def _leave(self, where: TopicPartition) -> None:
         """Stops reading a partition."""

@@ -1,7 +1,7 @@
 """The loop that polls records and writes them to the output.
 
 Output is flushed as soon as no more records are available. A group's offsets are stored only for records that were
-written, so nothing is lost if the pipe closes (`| head`).
+written. A pipe takes records that its reader may never use (`| head`).
 """
 
 from __future__ import annotations
@@ -117,7 +117,7 @@ class ReadLoop:
             self._client.close()
 
     def wanted(self, records: Records) -> Records:
-        """Returns the leading records that are within the limits."""
+        """Returns the records that are within the limits."""
         return records
 
     def text_of(self, records: Records) -> bytes:

@@ -1,0 +1,152 @@
+"""Finds where the last N records of each partition begin, for `consume -o -N`.
+
+Transaction markers, aborted records and compaction leave offsets without a record. So the search reads backwards and
+counts. Where it gives up, it assumes a record at each unread offset, which can give too few records but never too many.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Collection, Mapping, Sequence
+from itertools import count
+from typing import Final
+
+from admin.columns import FetchedRecords, Records
+from client.client import Client
+from client.errors import ClientError
+from client.offsets import EARLIEST, LATEST, Offsets, offsets_at
+from client.range_reader import RangePart, RangeReader, damage_error
+from client.reader import FetchConfig
+from commands.connecting.librdkafka import warn
+from commands.records.selection import describe_partitions
+from common.quantities import pluralize
+from protocol.errors import DecodeError
+from protocol.ids import TopicPartition
+from protocol.records.batch import CURRENT_MAGIC
+from protocol.records.fetched import batches_of
+
+FETCHES_MAX: Final = 50
+"""For each partition. A fetch has up to 1 MiB."""
+TIMEOUT_S: Final = 30.0
+GROWTH: Final = 4
+
+
+class BackwardSearch:
+    """The search in one partition. Pure."""
+
+    def __init__(self, log: range, wanted: int) -> None:
+        self.start = log.stop
+        """The offset of the earliest record that has been counted."""
+        self.has_gaps = False
+        self._missing = self._step = wanted
+        self._parts: list[tuple[Sequence[int], bool]] = [(log, wanted >= len(log))]
+        """The offsets before `start`, in order, and whether each part is known to be that of records."""
+        self._count_known()
+
+    @property
+    def is_done(self) -> bool:
+        return not (self._missing and self._parts)
+
+    @property
+    def next_range(self) -> range:
+        unread = self._parts[-1][0][-self._step :]
+        return range(unread[0], unread[-1] + 1)
+
+    def add(self, read: range, batches: Sequence[Sequence[int]]) -> None:
+        """Takes the offsets of the records in `read`, which is `next_range` or its beginning."""
+        unread, _ = self._parts.pop()
+        before, after = range(unread[0], read.start), range(read.stop, unread[-1] + 1)
+        parts = [(before, False), *((each, True) for each in batches), (after, False)]
+        self._parts += [each for each in parts if each[0]]
+        self.has_gaps |= sum(map(len, batches)) < len(read)
+        # After a long gap, the step can cover far more records than are needed.
+        self._step = max(len(after) // 2, len(read)) if after else self._step * GROWTH
+        self._count_known()
+
+    def give_up(self) -> None:
+        self._parts = [(offsets, True) for offsets, _ in self._parts]
+        self._count_known()
+
+    def _count_known(self) -> None:
+        while not self.is_done and self._parts[-1][1]:
+            if taken := self._parts.pop()[0][-self._missing :]:
+                self.start = taken[0]
+                self._missing -= len(taken)
+
+
+class LastRecords:
+    """The start offsets for the last `wanted` records, and the warnings if a partition gets fewer."""
+
+    def __init__(self, wanted: int, *, reads_committed: bool, is_full_scan: bool) -> None:
+        self._wanted = wanted
+        self._reads_committed = reads_committed
+        self._is_full_scan = is_full_scan
+        self._ends: Offsets = {}
+        self._unconfirmed: dict[TopicPartition, int] = {}
+        """The records that are still to be printed, where the start is a guess."""
+        self._cause = (
+            "transactions or compaction have left offsets without a record, and the search has reached its limit. "
+            "--full-scan removes the limit"
+        )
+
+    def find_starts(
+        self, client: Client, partitions: Collection[TopicPartition], bounds: Mapping[TopicPartition, int]
+    ) -> Offsets:
+        """Records from the offsets of `bounds` on do not count. Raises ClientError."""
+        first = offsets_at(client, partitions, EARLIEST)
+        ends = offsets_at(client, partitions, LATEST, isolation=int(self._reads_committed))
+        self._ends = {each: min(end, bounds.get(each, end)) for each, end in ends.items()}
+        searches = {each: BackwardSearch(range(first[each], self._ends[each]), self._wanted) for each in partitions}
+        try:
+            self._search(client, searches)
+        except ClientError as error:  # The other partitions may be readable.
+            self._cause = f"the search for them has failed. {error}"
+        unfinished = [each for each in partitions if not searches[each].is_done]
+        for each in unfinished:
+            searches[each].give_up()
+        guessed = [each for each in unfinished if searches[each].start > first[each]]
+        self._warn([each for each in guessed if searches[each].has_gaps])
+        self._unconfirmed = {each: self._wanted for each in guessed if not searches[each].has_gaps}
+        # A partition without any visible record is read from its end.
+        return {each: search.start for each, search in searches.items()}
+
+    def observe(self, records: Records) -> None:
+        if records.partition in self._unconfirmed:
+            self._unconfirmed[records.partition] -= bisect_left(records.offsets(), self._ends[records.partition])
+
+    def warn_if_fewer(self) -> None:
+        """For when all partitions have been read to their ends."""
+        self._warn([each for each, missing in self._unconfirmed.items() if missing > 0])
+
+    def _search(self, client: Client, searches: dict[TopicPartition, BackwardSearch]) -> None:
+        config = FetchConfig(max_wait_ms=20, is_committed=self._reads_committed, prefetches=False)
+        with RangeReader(client, config, TIMEOUT_S) as reader:
+            for _ in count() if self._is_full_scan else range(FETCHES_MAX):
+                ranges = {each: search.next_range for each, search in searches.items() if not search.is_done}
+                if not ranges:
+                    return
+                for part in reader.read_first_parts(ranges):
+                    searches[part.partition].add(part.offsets, _record_offsets(part))
+
+    def _warn(self, partitions: Collection[TopicPartition]) -> None:
+        if partitions:
+            wanted = pluralize(self._wanted, "record")
+            warn(
+                f"The output may have fewer than the last {wanted} of {describe_partitions(partitions)}: {self._cause}"
+            )
+
+
+def _record_offsets(part: RangePart) -> list[Sequence[int]]:
+    """Returns the offsets of each batch. It decodes only the batches that have gaps."""
+    found: list[Sequence[int]] = []
+    try:
+        for batch in batches_of(part.fetched):
+            offsets: Sequence[int] = range(batch.base_offset, batch.next_offset)
+            if batch.magic < CURRENT_MAGIC or batch.records_count != len(offsets):
+                offsets = FetchedRecords.of(part.partition, batch).offsets()
+            found.append(offsets[bisect_left(offsets, part.offsets.start) : bisect_left(offsets, part.offsets.stop)])
+            if batch.next_offset >= part.offsets.stop:
+                break
+    except DecodeError as error:
+        raise damage_error(part.fetched, error) from None
+    return found

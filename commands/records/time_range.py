@@ -1,0 +1,59 @@
+"""Selects the records of a range of times. Pure.
+
+Producers choose timestamps, so a record of the range can follow any number of later ones, and no request of Kafka's
+finds it. Reading therefore continues for a while after the first later record.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from admin.columns import Records
+from admin.records import LOG_APPEND_TIME
+from protocol.ids import TopicPartition
+
+LOOKAHEAD_BYTES: Final = 32 << 20
+"""The partitions share this much."""
+PARTITION_BYTES_MIN: Final = 1 << 20
+RECORD_OVERHEAD_BYTES: Final = 100
+
+
+def lookahead_of(partition_count: int) -> int:
+    return max(LOOKAHEAD_BYTES // partition_count, PARTITION_BYTES_MIN)
+
+
+class TimeRange:
+    def __init__(self, since_ms: int | None, until_ms: int, lookahead_bytes: float) -> None:
+        """A partition ends after `lookahead_bytes` without a record of the range. With 0, no record is skipped."""
+        self.until_ms = until_ms
+        self._since_ms = -(1 << 63) if since_ms is None else since_ms
+        self._lookahead_bytes = lookahead_bytes
+        self._skipped_bytes: dict[TopicPartition, int] = {}
+        """Since the last record of the range, in each partition that has had a later record."""
+        self.incomplete: set[TopicPartition] = set()
+        """The partitions that have ended although their unread part may have records of the range."""
+
+    def select(self, records: Records, log_end: int | None) -> tuple[Records, bool]:
+        """Returns the records of the range, and whether their partition ends here."""
+        where, times = records.partition, records.timestamps()
+        if max(times) >= self.until_ms:
+            self._skipped_bytes.setdefault(where, 0)
+        inside = [self._since_ms <= each < self.until_ms for each in times]
+        if not self._lookahead_bytes and not all(inside):
+            count = inside.index(False)
+            self._end_after(records.part(count, count + 1), log_end)
+            return records.part(0, count), True
+        if where in self._skipped_bytes:
+            self._skipped_bytes[where] = 0 if any(inside) else self._skipped_bytes[where] + _size_of(records)
+            if self._skipped_bytes[where] > self._lookahead_bytes:
+                self._end_after(records, log_end)
+                return records.part(0, 0), True
+        return records.select(inside), False
+
+    def _end_after(self, records: Records, log_end: int | None) -> None:
+        if records.timestamp_type != LOG_APPEND_TIME and records.next_offset != log_end:
+            self.incomplete.add(records.partition)
+
+
+def _size_of(records: Records) -> int:
+    return sum(map(len, filter(None, (*records.keys(), *records.values())))) + RECORD_OVERHEAD_BYTES * len(records)
