@@ -136,7 +136,9 @@ class Serde:
         schema, payload = self._encode_payload(text, target)
         indexes, data = schema.split_indexes(payload)
         named = (HEADERS[part], framed(self._guid_for(schema, header) or target.schema_id, indexes))
-        return data, [named if each[0] == named[0] else each for each in headers] if header else [*headers, named]
+        if header is None:
+            return data, [*headers, named]
+        return data, [named if each[0] == named[0] else each for each in headers]
 
     def _guid_for(self, schema: Schema, header: bytes | None) -> str | None:
         """Returns the GUID in a header if it stands for this schema."""

@@ -32,17 +32,18 @@ class TopicSettings:
         self._settings[topic] = {}
         resource = Resource(TOPIC, topic)
         with suppress(ClientError), self._client.timeout(TIMEOUT_S):
-            if self._may_describe(topic):
+            if is_allowed(self._client, topic, Operation.DESCRIBE_CONFIGS):
                 entries = describe_configs(self._client, [resource], keys=(MAX_MESSAGE_BYTES, *EXPIRY_KEYS))[resource]
                 self._settings[topic] = {each.name: each.value or "" for each in entries}
 
-    def _may_describe(self, topic: str) -> bool:
-        """A denied request would appear in the audit log and in `doctor`, for each run of the command."""
-        request = MetadataRequest(
-            topics=[MetadataRequest.MetadataRequestTopic(name=topic)],
-            allow_auto_topic_creation=False,
-            include_topic_authorized_operations=True,
-        )
-        (found,) = self._client.retry(lambda: self._client.ask(request, MetadataResponse)).topics
-        operations = found.topic_authorized_operations
-        return operations < 0 or bool(operations & 1 << Operation.DESCRIBE_CONFIGS)  # It is negative if unknown.
+
+def is_allowed(client: Client, topic: str, operation: Operation) -> bool:
+    """A denied request would appear in the audit log and in `doctor`, for each run of the command."""
+    request = MetadataRequest(
+        topics=[MetadataRequest.MetadataRequestTopic(name=topic)],
+        allow_auto_topic_creation=False,
+        include_topic_authorized_operations=True,
+    )
+    (found,) = client.retry(lambda: client.ask(request, MetadataResponse)).topics
+    operations = found.topic_authorized_operations
+    return operations < 0 or bool(operations & 1 << operation)  # It is negative if unknown.

@@ -6,6 +6,8 @@ import argparse
 
 from commands.schemas.locator import add_registry
 
+_CHOICES = ("schema", "subject", "schema_id", "message")
+
 
 def add_type(parser: argparse._ActionsContainer) -> None:
     parser.add_argument(
@@ -35,8 +37,11 @@ def add_encoding(parser: argparse.ArgumentParser) -> None:
 
 
 def wants_encoding(options: argparse.Namespace) -> bool:
-    names = ("schema", "subject", "schema_id", "message")
-    return options.encode or any(getattr(options, prefix + name) for prefix in ("", "key_") for name in names)
+    return options.encode or any(getattr(options, name) for name in _CHOICES) or wants_key_encoding(options)
+
+
+def wants_key_encoding(options: argparse.Namespace) -> bool:
+    return any(getattr(options, f"key_{name}") for name in _CHOICES)
 
 
 def number(text: str) -> int:

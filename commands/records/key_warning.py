@@ -1,0 +1,175 @@
+"""Warns when `produce` writes a key in other bytes than the topic's applications do.
+
+Partitioners and compaction compare bytes. So a plain key differs from the same key with a schema, and that differs from
+the key with another schema id. The registry and a few stored keys show which form a topic has.
+"""
+
+from __future__ import annotations
+
+import argparse
+from contextlib import suppress
+from functools import cached_property
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from admin.records import ProducerRecord
+from client.client import Client
+from client.errors import ClientError
+from client.offsets import EARLIEST, LATEST, leaders, offsets_at
+from client.range_reader import RangeReader
+from client.reader import FetchConfig
+from client.schemas.decoder import LenientDecoder
+from client.schemas.errors import RegistryRefusedError, RegistryUnavailableError, SerializationError, UnknownSchemaError
+from client.schemas.wire import HEADERS, MAGIC, Source, names_schema, schema_header, schema_id_in
+from client.topics import topic_names
+from commands.records.topic_settings import is_allowed
+from commands.schemas.locator import NAME_IT, named_url, registry_of
+from commands.schemas.options import wants_encoding, wants_key_encoding
+from commands.terminal.rows import warn
+from protocol.acls import Operation
+from protocol.internal_topics import SCHEMAS_TOPIC
+from protocol.records.record import Record
+
+if TYPE_CHECKING:
+    from client.schemas.serde import Serde
+
+REGISTRY_TIMEOUT_S: Final = 10.0
+"""A node may have to start its registry first."""
+READ_TIMEOUT_S: Final = 3.0
+PARTITIONS_READ: Final = 3
+OFFSETS_READ: Final = 20
+
+
+class _KeyForm(NamedTuple):
+    """How a key names its schema."""
+
+    schema_id: int | None
+    """None if a header names it, so that the key's bytes have no id."""
+
+    @classmethod
+    def of(cls, record: Record | ProducerRecord) -> _KeyForm:
+        return cls(schema_id_in(record.key) if schema_header("key", record.headers) is None else None)
+
+    def options(self, subject: str) -> str:
+        if self.schema_id is None:
+            return f"--key-subject {subject} -H {HEADERS['key']}="
+        return f"--key-schema-id {self.schema_id}"
+
+
+class KeyWarning:
+    """It checks one key of each topic. A failure of the check never stops a write."""
+
+    def __init__(self, client: Client, options: argparse.Namespace) -> None:
+        self._client = client
+        self._options = options
+        self._encodes_keys = wants_key_encoding(options)
+        self._has_decoded_input = wants_encoding(options)
+        self._decoder = LenientDecoder(self._open_serde)
+        self._checked: set[str] = set()
+        self._outage: RegistryUnavailableError | None = None
+        """A registry that does not respond delays only the first topic."""
+
+    def check(self, topic: str, record: ProducerRecord) -> None:
+        if record.key is None or topic in self._checked:
+            return
+        if self._encodes_keys:
+            if record.value is not None or self._options.key_schema_id is not None:
+                return
+            self._check_tombstone(Source(topic, "key"), record)
+        elif (header := schema_header("key", record.headers)) is not None:
+            if header and not self._has_decoded_input:
+                return
+            self._check_key_with_header(Source(topic, "key"), record)
+        elif schema_id_in(record.key) is not None:
+            return
+        else:
+            self._check_plain_key(Source(topic, "key"), record.key)
+        self._checked.add(topic)
+
+    def _check_plain_key(self, keys: Source, key: bytes) -> None:
+        stored = self._read_keyed_records(keys.topic, LATEST)
+        typed = next((each for each in reversed(stored) if names_schema(each.key, each.headers, "key")), None)
+        form = None if typed is None else _KeyForm.of(typed)
+        try:
+            latest_id = self._find_latest_id(keys.subject) if typed or self._may_have_registry else None
+        except ClientError as error:
+            # Numbers look like keys with an id.
+            if form and not key.startswith(MAGIC):
+                remedy = "" if named_url(self._options) else f", and {NAME_IT}"
+                _warn_of_plain_key(keys, "seem to have", form.options(keys.subject) + remedy)
+            elif not stored and named_url(self._options):
+                warn(
+                    f"keys are written as they are, and it is not known whether {keys.topic} has a key schema. {error}"
+                )
+            return
+        if typed and form and form.schema_id != (latest_id or 0) and self._find_error(keys, typed) is None:
+            _warn_of_plain_key(keys, "have", form.options(keys.subject))
+        elif latest_id is not None:
+            _warn_of_plain_key(keys, "have", f"--key-subject {keys.subject}")
+
+    def _check_key_with_header(self, keys: Source, record: ProducerRecord) -> None:
+        """A decoded copy has the JSON of a key, and still the header of its stored form."""
+        error = self._find_error(keys, record)
+        if error is not None and not isinstance(error, UnknownSchemaError):
+            warn(f"a header names the schema of a key, but {error}. To encode keys, add --key-subject {keys.subject}")
+
+    def _check_tombstone(self, keys: Source, record: ProducerRecord) -> None:
+        stored = (each for place in (EARLIEST, LATEST) for each in self._read_keyed_records(keys.topic, place))
+        forms = {_KeyForm.of(each) for each in stored if each.value and names_schema(each.key, each.headers, "key")}
+        if others := sorted(each.options(keys.subject) for each in forms - {_KeyForm.of(record)}):
+            warn(
+                f"some keys of {keys.topic} name their schema in other bytes, so these tombstones do not delete them. "
+                f"Write the tombstones also with {', and with '.join(others[:5])}"
+            )
+
+    def _find_error(self, keys: Source, record: Record | ProducerRecord) -> SerializationError | None:
+        found = self._decoder.decode(record.key, keys, record.headers)
+        return found if isinstance(found, SerializationError) else None
+
+    @cached_property
+    def _may_have_registry(self) -> bool:
+        """A request to the default port would start the registry of a node that has never used it."""
+        return named_url(self._options) is not None or SCHEMAS_TOPIC in topic_names(self._client)
+
+    def _open_serde(self) -> Serde:
+        from client.schemas.serde import Serde
+
+        return Serde(registry_of(self._options, REGISTRY_TIMEOUT_S))
+
+    def _find_latest_id(self, subject: str) -> int | None:
+        """Raises ClientError."""
+        if self._outage is not None:
+            raise self._outage
+        try:
+            with self._decoder.serde.registry as registry:
+                return registry.version(subject).id
+        except RegistryUnavailableError as error:
+            self._outage = error
+            raise
+        except RegistryRefusedError as error:
+            if error.status != 404:
+                raise
+            return None
+
+    def _read_keyed_records(self, topic: str, place: int) -> list[Record]:
+        """Returns records from the start or the end of a few partitions, if the user may read them."""
+        client = self._client
+        found: list[Record] = []
+        with suppress(ClientError), client.timeout(READ_TIMEOUT_S):
+            if not is_allowed(client, topic, Operation.READ):
+                return []
+            partitions = [each for each, leader in leaders(client, [topic]).items() if leader is not None]
+            starts, ends = offsets_at(client, partitions, EARLIEST), offsets_at(client, partitions, LATEST)
+            window = slice(OFFSETS_READ) if place == EARLIEST else slice(-OFFSETS_READ, None)
+            filled = [each for each in partitions if starts[each] < ends[each]][:PARTITIONS_READ]
+            config = FetchConfig(max_wait_ms=20, partition_bytes=16 << 10, prefetches=False)
+            with RangeReader(client, config, READ_TIMEOUT_S) as reader:
+                for part in reader.read_first_parts({each: range(starts[each], ends[each])[window] for each in filled}):
+                    found += (each for each in part.records() if each.key is not None)
+        return found
+
+
+def _warn_of_plain_key(keys: Source, verb: str, options: str) -> None:
+    warn(
+        f"the keys of {keys.topic} {verb} a schema, but this command writes plain keys. Consumers cannot read those, "
+        f"and a tombstone deletes no key with a schema. To encode them, add {options}"
+    )
