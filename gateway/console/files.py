@@ -11,7 +11,6 @@ from starlette.requests import Request
 from starlette.responses import Response, StreamingResponse
 
 from client.errors import ClientError
-from common.quantities import pluralize
 from gateway.console.records import download
 from gateway.console.records.json_paths import parse_columns
 from gateway.console.records.reading import leaderless_notes
@@ -42,10 +41,9 @@ def all_records(request: Request) -> Response:
                 start_cursor(context.client, topic, context.fields),
                 bool(context.fields["committed"]),
             )
-            deleted = yield from download.lines(
+            notes = yield from download.lines(
                 context.client, topic.name, cursor, search, write, is_committed=is_committed
             )
-            notes = [f"Up to {pluralize(deleted, 'record')} deleted before being read."] if deleted else []
             notes += filter(None, [undecoded_note(context, search)])
             if notes:  # The response ends normally, because browsers discard a file whose connection breaks.
                 yield download.incomplete_line(" ".join(notes), is_csv=is_csv)

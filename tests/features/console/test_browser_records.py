@@ -242,7 +242,7 @@ def test_aborted_records_are_marked_and_counts_are_upper_bounds(page, fill, node
     visit(page, "/topics/ledger")
     expect(page.locator(VALUES)).to_have_text(["pending c", "aborted b", "a"])
     expect(page.locator("#facts")).to_contain_text("up to 5 records")
-    assert downloaded_values(page, "Committed only") == ["a"]
+    assert downloaded_values(page, "With uncommitted records") == ["a", "b", "c"]
     page.locator(ROWS).nth(1).click()
     expect(page.locator(".record .facts")).to_contain_text("aborted")
     assert "ledger" in visit(page, "/topics/__transaction_state?q=transactionalId%3Dledger&by=field&in=key")
