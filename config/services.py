@@ -43,6 +43,8 @@ REGISTRY: Final = ServiceSpec(
 )
 REST: Final = ServiceSpec("rest", "REST proxy", 8082, "KAFKA_REST_", "KAFKAREST_OPTS", "client.")
 APIS: Final = {api.name: api for api in (REGISTRY, REST)}
+NORMALIZE_KEYS: Final = "normalize.keys"
+"""The REST proxy's own name of a node's gateway.rest.normalize.keys."""
 DRY_RUN_HEADER: Final = "barnabas-dry-run"
 """A node's registry does not create its topic for a request with this header."""
 HEALTH_PATH: Final = "/barnabas/health"

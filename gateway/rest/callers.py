@@ -25,6 +25,7 @@ from gateway.http.executor import KeyedExecutor
 from gateway.http.logins import AuthenticatedUser, Logins
 from gateway.http.service import ServiceConfig
 from gateway.rest.errors import BAD_REQUEST, SERIALIZATION_FAILED
+from gateway.rest.formats import compact, normalize
 from gateway.rest.settings import ProxySettings
 from gateway.rest.subjects import Subjects
 from protocol.message import EncodeError
@@ -74,6 +75,10 @@ class Caller:
         if self._kept.subjects is None:
             raise ApiError(SERIALIZATION_FAILED, "The proxy has no Schema Registry: set schema.registry.url")
         return self._kept.subjects
+
+    def json_writer(self, part: str) -> Callable[[msgspec.Raw], bytes]:
+        """Returns the function that gives the stored bytes of a `key` or a `value` in JSON."""
+        return normalize if part == "key" and self._settings.normalizes_keys else compact
 
     async def run(self, key: Hashable, work: Callable[[], T], *, uses_registry: bool = False) -> T:
         """Runs blocking work. It waits only for the caller's other work with this key. Raises BusyError."""

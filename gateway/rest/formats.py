@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import binascii
 import re
+from decimal import Decimal
 from functools import lru_cache
 from typing import Final
 
@@ -66,3 +67,28 @@ def compact(data: bytes | msgspec.Raw) -> bytes:
         return msgspec.json.format(bytes(data).decode(), indent=-1).encode()
     except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
         raise SerializationError(f"it is not JSON in UTF-8: {error}") from None
+
+
+def normalize(data: msgspec.Raw) -> bytes:
+    """Returns compact JSON with one spelling for each string and each fraction. Raises SerializationError.
+
+    Members keep their order, as in Confluent's proxy and in serializers. Sorted keys would differ from theirs."""
+    try:
+        return msgspec.json.encode(_NORMALIZING.decode(data))
+    except (ValueError, ArithmeticError, RecursionError, msgspec.DecodeError) as error:
+        raise SerializationError(f"it cannot be normalized: {error}") from None
+
+
+def _normalize_fraction(text: str) -> msgspec.Raw:
+    """Lays the number out as Java prints a double, but drops no digit."""
+    number = Decimal(text)
+    digits = "".join(map(str, number.as_tuple().digits)).rstrip("0") or "0"
+    sign, exponent = "-" * number.is_signed(), number.adjusted() if number else 0
+    if not -3 <= exponent < 7:
+        return msgspec.Raw(f"{sign}{digits[0]}.{digits[1:] or 0}E{exponent}")
+    point = max(exponent, 0) + 1
+    digits = ("0" * -exponent + digits).ljust(point + 1, "0")
+    return msgspec.Raw(f"{sign}{digits[:point]}.{digits[point:]}")
+
+
+_NORMALIZING: Final = msgspec.json.Decoder(float_hook=_normalize_fraction)

@@ -9,6 +9,7 @@ from client.errors import ClientError
 from client.schemas import access
 from client.schemas.transport import endpoints_of
 from client.settings import REGISTRY_URL
+from config.services import NORMALIZE_KEYS
 from protocol.records.compression import CompressionType
 
 T = TypeVar("T")
@@ -40,6 +41,7 @@ class ProxySettings(NamedTuple):
     reads_committed: bool = False
     compression: int = 0
     registry_url: str | None = None
+    normalizes_keys: bool = False
 
 
 _NUMBERS: Final = {
@@ -58,6 +60,7 @@ _WORDS: Final[dict[str, tuple[str, Mapping[str, object]]]] = {
     "consumer.enable.auto.commit": ("auto_commit", TRUTHS),
     "consumer.auto.offset.reset": ("auto_offset_reset", RESETS),
     "consumer.isolation.level": ("reads_committed", ISOLATIONS),
+    NORMALIZE_KEYS: ("normalizes_keys", TRUTHS),
     "producer.compression.type": ("compression", {each.name.lower(): int(each) for each in CompressionType}),
 }
 KEYS: Final = (*_NUMBERS, *_WORDS, *access.KEYS)

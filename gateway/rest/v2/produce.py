@@ -23,7 +23,6 @@ from gateway.rest.formats import (
     NULL,
     PLAIN_JSON,
     SCHEMA_TYPES,
-    compact,
     content_type_of,
     format_of,
     from_base64,
@@ -162,7 +161,7 @@ def _part(caller: Caller, topic: str, format: str, name: str, schema_id: int | N
     if format == BINARY:
         return _Part(name, from_base64, advice=f" (for JSON, send Content-Type: {content_type_of(PLAIN_JSON)})")
     if format == PLAIN_JSON:
-        return _Part(name, compact)
+        return _Part(name, caller.json_writer(name))
     if schema_id is None and schema is None:
         return _Part(name, lambda data: _refuse_without_schema(name))
     subjects = caller.subjects

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from codecs import BOM_UTF8
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
 import msgspec
@@ -21,7 +21,7 @@ from client.schemas.serde import value_of
 from gateway.http.api import BODY_BYTES_MAX, ApiError, Request, Response, decode_json
 from gateway.rest.callers import Body, Caller, Callers
 from gateway.rest.errors import BAD_REQUEST, TOO_LARGE, UNPROCESSABLE, to_api_error_v3
-from gateway.rest.formats import NULL, SCHEMA_TYPES, compact, from_base64
+from gateway.rest.formats import NULL, SCHEMA_TYPES, from_base64
 from gateway.rest.subjects import RECORD_NAME, TOPIC_NAME, TOPIC_RECORD_NAME, ResolvedSchema, SchemaSelector
 from gateway.rest.times import milliseconds_of, time_of
 from gateway.rest.v3.resources import check_cluster
@@ -182,7 +182,7 @@ class _Stream:
         kind = (given.type or "").upper()
         try:
             if kind and kind not in _TYPES_WITH_SCHEMA:
-                data = _without_schema(kind, given)
+                data = _without_schema(kind, given, self.caller.json_writer(part))
                 fields[part] = {"type": kind, "size": len(data)}
                 return data
             chosen = self._choose(_choice(self._topic, part, kind, given))
@@ -225,11 +225,11 @@ class _Stream:
         }
 
 
-def _without_schema(kind: str, given: _Data) -> bytes:
+def _without_schema(kind: str, given: _Data, write_json: Callable[[msgspec.Raw], bytes]) -> bytes:
     if given != _Data(given.data, given.type):
         raise SerializationError(f"the type {kind} has no schema and no subject")
     if kind == "JSON":
-        return compact(given.data)
+        return write_json(given.data)
     if kind == "BINARY":
         return from_base64(given.data)
     value = value_of(bytes(given.data))
