@@ -30,7 +30,7 @@ def parameters() -> Iterator[tuple[type[Broker | Cluster], str, str]]:
 def test_each_parameter_rejects_a_wrong_type(kind: type[Broker | Cluster], method: str, name: str) -> None:
     call: Callable[..., Any] = kind if method == "__init__" else getattr(kind(), method)
     taken = inspect.signature(call).parameters
-    examples = {"str": "1", "bytes": "1", "int": 1, "float": 1.0, "bool": True, "Mapping": {}}
+    examples = {"str": "1", "bytes": b"1", "int": 1, "float": 1.0, "bool": True, "Mapping": {}}
     arguments = {
         each: examples[str(parameter.annotation).split(" |")[0].split("[")[0]]
         for each, parameter in taken.items()
