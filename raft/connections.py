@@ -48,6 +48,7 @@ class RequestManager:
         self, bootstrap_servers: Sequence[Node], retry_backoff_ms: int, request_timeout_ms: int, random: Random
     ) -> None:
         self._bootstrap_servers = list(bootstrap_servers)
+        self._voters: Sequence[Node] = ()
         self._retry_backoff_ms = retry_backoff_ms
         self._request_timeout_ms = request_timeout_ms
         self._random = random
@@ -63,6 +64,14 @@ class RequestManager:
         """Adds a server, in place of an earlier one with its id, unless its address is known."""
         if all((each.host, each.port) != (server.host, server.port) for each in self._bootstrap_servers):
             self._bootstrap_servers = [*(each for each in self._bootstrap_servers if each.id != server.id), server]
+
+    def set_voters(self, voters: Sequence[Node]) -> None:
+        """They are asked like bootstrap servers, because the configured ones may all have been retired."""
+        self._voters = voters
+
+    def _list_servers(self) -> list[Node]:
+        known = {(each.host, each.port) for each in self._bootstrap_servers}
+        return [*self._bootstrap_servers, *(each for each in self._voters if (each.host, each.port) not in known)]
 
     def on_sent(self, node: Node, now_ms: float) -> int:
         """Registers a request, and returns its correlation id."""
@@ -121,15 +130,17 @@ class RequestManager:
     def ready_bootstrap_server(self, now_ms: float) -> Node | None:
         """Returns a ready bootstrap server, searching from a random position; None while any request is in flight or
         all are backing off."""
-        if not self._bootstrap_servers or self.has_request_in_flight(now_ms):
+        servers = self._list_servers()
+        if not servers or self.has_request_in_flight(now_ms):
             return None
-        start = self._random.randrange(0, len(self._bootstrap_servers))
-        servers = self._bootstrap_servers[start:] + self._bootstrap_servers[:start]
+        start = self._random.randrange(0, len(servers))
+        servers = servers[start:] + servers[:start]
         return next((node for node in servers if self.is_ready(node, now_ms)), None)
 
     def bootstrap_server_at(self, now_ms: float) -> float:
         """Returns when a bootstrap server can be asked, if nothing happens before."""
-        if not self._bootstrap_servers:
+        servers = self._list_servers()
+        if not servers:
             return INFINITY
         in_flight = [
             connection.until_ms
@@ -138,7 +149,7 @@ class RequestManager:
         ]
         if in_flight:
             return min(in_flight)
-        return min(self.ready_at(node, now_ms) for node in self._bootstrap_servers)
+        return min(self.ready_at(node, now_ms) for node in servers)
 
     def reset(self, node: Node) -> None:
         self._connections.pop(node.id, None)

@@ -237,6 +237,10 @@ def _fetch(quorum: Quorum, follower: Follower) -> float:
 
 
 def fetch_from_bootstrap(quorum: Quorum) -> float:
+    voters, config = quorum.membership.voters, quorum.config
+    # A voter learns of a leader through elections.
+    others = [] if quorum.may_start_election else [each for each in voters.ids if each != config.node_id]
+    quorum.connections.set_voters([node for each in others if (node := voters.node(each, config.listener_name))])
     node = quorum.connections.ready_bootstrap_server(quorum.now.ms)
     if node is None:
         return quorum.connections.bootstrap_server_at(quorum.now.ms)
