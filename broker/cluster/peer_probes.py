@@ -9,13 +9,15 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from broker.environment.environment import Clock
+from broker.metadata.broker_hosts import list_hosts
 from broker.metadata.image import ClusterImage
 from broker.metadata.registrations import BrokerRegistration, Endpoint
+from common.machines import Machine, find_machines, group_by_machine
 from config.node_config import NodeConfig
 from protocol.extensions.node_health import (
     HEALTH_FEATURE,
@@ -33,7 +35,7 @@ UNROUTED_INTERVAL_S: Final = 30.0
 RECENT_FAILURE_S: Final = 15.0
 """After a repair, all brokers have probed again and reported within this time."""
 PEERS_MAX: Final = 4
-"""A broker probes those with the next ids, so the cost does not grow with the cluster."""
+"""A broker probes only this many machines, so its cost does not grow with the cluster."""
 
 
 class Target(NamedTuple):
@@ -59,13 +61,23 @@ class _ProbeState:
 
 
 def find_targets(cluster: ClusterImage, voters: VoterSet, config: NodeConfig) -> list[Target]:
-    peers = [
+    brokers = (
         each
         for each in cluster.brokers.values()
-        if each.id != config.node_id and each.is_active and HEALTH_FEATURE in each.supported_features
-    ]
-    peers.sort(key=lambda each: (each.id < config.node_id, each.id))
-    return [target for each in peers[:PEERS_MAX] for target in _targets_of(each, cluster, voters, config)]
+        if each.id == config.node_id or (each.is_active and HEALTH_FEATURE in each.supported_features)
+    )
+    hosts = {config.node_id: "", **list_hosts(brokers, config.inter_broker_listener_name)}
+    peers = choose_peers(config.node_id, find_machines(hosts))
+    return [target for each in peers for target in _targets_of(cluster.brokers[each], cluster, voters, config)]
+
+
+def choose_peers(node: int, machines: Mapping[int, Machine]) -> list[int]:
+    """A machine probes all brokers of the next machines, and its brokers divide that work. A connection within a
+    machine would pass no firewall."""
+    groups = list(group_by_machine(machines).values())
+    position, own = next((position, each) for position, each in enumerate(groups) if node in each)
+    following = [*groups[position + 1 :], *groups[:position]][:PEERS_MAX]
+    return [peer for each in following for peer in each[own.index(node) % len(each) :: len(own)]]
 
 
 def _targets_of(

@@ -175,8 +175,8 @@ class BrokerSessions:
         if current is not following:
             logger.info("Broker %d goes from %s to %s.", broker.id, current.name, following.name)
         response = brokers.heartbeat_response(request, following, registration_offset)
-        if self.impaired.impairment is not None:
-            encode_tag(response, Tag.IMPAIRMENT, self.impaired.impairment)
+        if (impairment := self.impaired.choose_impairment(broker.id)) is not None:
+            encode_tag(response, Tag.IMPAIRMENT, impairment)
         return ControllerResult(records, response)
 
     def _elect_reported(self, reports: LogReports) -> Steps[None]:

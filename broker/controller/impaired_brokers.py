@@ -15,10 +15,12 @@ from msgspec.structs import replace
 from broker.controller import leadership
 from broker.controller.event_queue import Steps
 from broker.controller.heartbeats import BrokerIncarnation
-from broker.controller.impairment import Reports, can_elect_without, find_impairment, has_symptoms
+from broker.controller.impairment import Evidence, Reports, can_elect_without, summarize
 from broker.controller.view import ActiveController, ControllerResult, MetadataQuorum
 from broker.environment.environment import Clock
+from broker.metadata.broker_hosts import list_hosts
 from broker.metadata.image import ClusterImage
+from common.machines import find_machines
 from protocol.extensions.node_health import FAULT_AFTER_MS, HealthReport, Impairment
 from protocol.ids import Uuid
 
@@ -27,6 +29,8 @@ logger = logging.getLogger(__name__)
 DEMOTION_S: Final = 180.0
 RESIGN_INTERVAL_S: Final = 60.0
 """An impaired controller that is elected again so soon stays, and moves its leaderships itself."""
+VERDICTS_PER_ROUND: Final = 8
+"""While no report has news, the brokers are judged at most this often during one heartbeat of each."""
 
 
 class _ReceivedReport(NamedTuple):
@@ -34,6 +38,7 @@ class _ReceivedReport(NamedTuple):
     broker_epoch: int
     metadata_offset: int
     received_s: float
+    summary: object
 
     def drop_restarted_peers(self, cluster: ClusterImage) -> HealthReport:
         """A broker's epoch is the offset of its registration. A sender without that has probed the earlier process."""
@@ -52,9 +57,10 @@ class ImpairedBrokers:
         self._fault_after_ms = max(FAULT_AFTER_MS, int(session_timeout_s * 1000))
         self._received: dict[int, _ReceivedReport] = {}
         self._resigned_s = -math.inf
-        self._left_isrs: set[tuple[Uuid, int]] = set()
-        """The impaired broker leaves each ISR only once. If it catches up, it evidently can follow there."""
-        self.impairment: Impairment | None = None
+        self._unjudged_reports = 0
+        self._left_isrs: dict[Impairment, set[tuple[Uuid, int]]] = {}
+        """An impaired broker leaves each ISR only once. If it catches up, it evidently can follow there."""
+        self._impairments: dict[int, Impairment] = {}
         self.demoted: dict[int, float] = {}
         """When each demoted broker last had symptoms."""
 
@@ -62,7 +68,11 @@ class ImpairedBrokers:
         self._received.clear()
         self._left_isrs.clear()
         self.demoted.clear()
-        self.impairment = None
+        self._impairments = {}
+
+    def choose_impairment(self, receiver: int) -> Impairment | None:
+        """Returns the one for a heartbeat's response."""
+        return self._impairments.get(receiver) or next(iter(self._impairments.values()), None)
 
     def on_heartbeat(
         self, cluster: ClusterImage, sender: BrokerIncarnation, report: HealthReport | None, metadata_offset: int
@@ -70,19 +80,31 @@ class ImpairedBrokers:
         if report is None:  # It is another program or an older release, or the setting is off.
             self.clear()
             return
-        self._received[sender.id] = _ReceivedReport(report, sender.epoch, metadata_offset, self._clock.monotonic())
+        last, summary = self._received.get(sender.id), summarize(report, self._fault_after_ms)
+        now_s = self._clock.monotonic()
+        self._received[sender.id] = _ReceivedReport(report, sender.epoch, metadata_offset, now_s, summary)
+        self._unjudged_reports += 1
+        has_news = last is None or last.summary != summary or sender.id in self._impairments
+        if has_news or self._unjudged_reports * VERDICTS_PER_ROUND >= len(self._received):
+            self._judge(cluster, sender.id)
+
+    def _judge(self, cluster: ClusterImage, sender: int) -> None:
+        self._unjudged_reports = 0
         self._drop_stale_reports(cluster)
-        active = [each.id for each in cluster.brokers.values() if each.is_active]
-        reports = {node: each.drop_restarted_peers(cluster) for node, each in self._received.items() if node in active}
-        previous, self.impairment = self.impairment, find_impairment(active, reports, self._fault_after_ms)
-        self._update_demotions(reports)
-        if self.impairment is None:
-            return
-        if self.impairment != previous:
-            self._left_isrs.clear()
-        # It is repeated, because topics are created and other replicas catch up while the fault lasts.
-        if self.impairment != previous or self.impairment.node == sender.id:
-            self._controller.do(self._hand_over(self.impairment, reports))
+        active = (each for each in cluster.brokers.values() if each.is_active)
+        machines = find_machines(list_hosts(active, self._controller.view.settings.inter_broker_listener))
+        reports = {
+            node: each.drop_restarted_peers(cluster) for node, each in self._received.items() if node in machines
+        }
+        evidence = Evidence(machines, reports, self._fault_after_ms)
+        previous, self._impairments = self._impairments, evidence.find_impairments()
+        self._left_isrs = {each: self._left_isrs.get(each, set()) for each in self._impairments.values()}
+        self._update_demotions(evidence)
+        for node, impairment in self._impairments.items():
+            # It is repeated, because topics are created and other replicas catch up while the fault lasts.
+            if impairment != previous.get(node) or node == sender:
+                is_local = machines[node] == machines.get(self._node_id)
+                self._controller.do(self._hand_over(impairment, reports, is_local=is_local))
 
     def _drop_stale_reports(self, cluster: ClusterImage) -> None:
         oldest_s = self._clock.monotonic() - self._fault_after_ms / 1000 / 2
@@ -92,34 +114,39 @@ class ImpairedBrokers:
             if each.received_s >= oldest_s and each.broker_epoch == cluster.broker_epoch(node)
         }
 
-    def _update_demotions(self, reports: Reports) -> None:
-        now_s, impairment = self._clock.monotonic(), self.impairment
-        if impairment is not None and impairment.node not in self.demoted:
-            logger.warning("Broker %d is impaired: %s. Other replicas take over.", impairment.node, impairment.reason)
-            self.demoted[impairment.node] = now_s
+    def _update_demotions(self, evidence: Evidence) -> None:
+        now_s = self._clock.monotonic()
+        for node, impairment in self._impairments.items():
+            if node not in self.demoted:
+                logger.warning("Broker %d is impaired: %s. Other replicas take over.", node, impairment.reason)
+                self.demoted[node] = now_s
         for node, since_s in list(self.demoted.items()):
-            if has_symptoms(node, reports, self._fault_after_ms):
+            if evidence.has_symptoms(node):
                 self.demoted[node] = now_s
             elif now_s - since_s >= DEMOTION_S:
                 logger.info("Broker %d has not been impaired for %d s, and may lead again.", node, DEMOTION_S)
                 del self.demoted[node]
 
-    def _hand_over(self, impairment: Impairment, reports: Reports) -> Steps[None]:
-        if impairment != self.impairment:
+    def _hand_over(self, impairment: Impairment, reports: Reports, *, is_local: bool) -> Steps[None]:
+        """`is_local` says whether the broker is on this controller's machine."""
+        if impairment != self._impairments.get(impairment.node):
             return
-        if self._should_resign(impairment, reports):
-            logger.warning("This controller resigns, because its node is impaired.")
+        if is_local and self._should_resign(impairment, reports):
+            logger.warning("This controller resigns, because its machine is impaired.")
             self._resigned_s = self._clock.monotonic()
             self._controller.resign()
             return
-        records = yield from leadership.impaired_broker_records(self._controller.view, impairment, self._left_isrs)
+        records = yield from leadership.impaired_broker_records(
+            self._controller.view, impairment, self._left_isrs[impairment], self._impairments.values()
+        )
         if records:
             yield from self._controller.append(ControllerResult(records, None), f"broker {impairment.node} is impaired")
 
     def _should_resign(self, impairment: Impairment, reports: Reports) -> bool:
         return (
-            impairment.node == self._node_id
-            and not impairment.can_commit
+            not impairment.can_commit
             and self._clock.monotonic() - self._resigned_s >= RESIGN_INTERVAL_S
-            and can_elect_without(self._node_id, self._quorum.voters.ids, self._quorum.following_voters, reports)
+            and can_elect_without(
+                {self._node_id, *self._impairments}, self._quorum.voters.ids, self._quorum.following_voters, reports
+            )
         )

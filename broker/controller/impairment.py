@@ -1,17 +1,19 @@
 """Decides whether a broker is impaired: it sends heartbeats, but its disk hangs or a firewall blocks it.
 
-It is pure. There is a verdict only if all active brokers report, and their evidence blames exactly one of them. So
-nothing happens beside Apache Kafka's brokers or older releases, or if a fault is shared. A clients' port that all
-brokers have lost is no evidence, and so prevents no verdict on another fault. `impaired_brokers.py` acts on it.
+It is pure. There is a verdict only if all active brokers report, and their evidence blames brokers of exactly one
+machine. So nothing happens beside Apache Kafka's brokers or older releases, or if machines share a fault. A clients'
+port that all brokers have lost is no evidence, and so prevents no verdict on another fault. `impaired_brokers.py` acts
+on it.
 
 Apache Kafka has no counterpart: such a broker removes its healthy followers from the ISR, and keeps leading.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Set
 from typing import Final
 
+from common.machines import Machine
 from protocol.extensions.node_health import (
     HealthReport,
     Impairment,
@@ -21,102 +23,131 @@ from protocol.extensions.node_health import (
 )
 
 SLOWER_FACTOR: Final = 10
-"""A hung disk must be this much slower than every disk of the other brokers, which may be just as overloaded."""
+"""A hung disk must be this much slower than every disk of the other machines, which may be just as overloaded."""
 WITNESSES_MIN: Final = 2
 """If only one broker fails to reach another, the fault may be its own."""
+_NEEDED_BY_LEADERS: Final = (ListenerRole.REPLICATION, ListenerRole.CLIENTS)
 
 Reports = Mapping[int, HealthReport]
 
 
-def find_impairment(active: Collection[int], reports: Reports, after_ms: int) -> Impairment | None:
-    """`reports` are the current ones. A fault counts once it has lasted `after_ms`."""
-    if len(active) < 2 or any(each not in reports for each in active):
-        return None
-    reports = without_listeners_lost_by_all({each: reports[each] for each in active})
-    found = []
-    for node in active:
-        impairment = (
-            _judge_disks(node, reports, after_ms)
-            or _judge_listeners(node, reports, after_ms)
-            or _judge_outgoing(node, reports, after_ms)
+class Evidence:
+    """The current reports of the active brokers, indexed so that judging all of them takes linear time."""
+
+    def __init__(self, machines: Mapping[int, Machine], reports: Reports, after_ms: int) -> None:
+        """`machines` has all active brokers. A fault counts once it has lasted `after_ms`."""
+        self._machines = machines
+        self._after_ms = after_ms
+        self._reports = {node: report for node, report in reports.items() if node in machines}
+        # A connection within a machine passes no firewall. Older releases probe those too.
+        remote = {
+            node: HealthReport(
+                listeners=tuple(each for each in report.listeners if machines.get(each.node) != machines[node])
+            )
+            for node, report in self._reports.items()
+        }
+        self._probes_by = {node: each.listeners for node, each in without_listeners_lost_by_all(remote).items()}
+        self._probes_of: dict[int, list[tuple[Machine, ListenerHealth]]] = {}
+        for witness, probes in self._probes_by.items():
+            for each in probes:
+                if each.role in _NEEDED_BY_LEADERS:
+                    self._probes_of.setdefault(each.node, []).append((machines[witness], each))
+
+    def find_impairments(self) -> dict[int, Impairment]:
+        """Returns the impaired brokers. They are all on one machine."""
+        machines = self._machines
+        if len(set(machines.values())) < 2 or len(self._reports) < len(machines):
+            return {}
+        if len({machines[node] for node in machines if self._has_hung_disk(node)}) > 1:
+            return {}
+        verdicts = (
+            self._judge_disks(node) or self._judge_listeners(node) or self._judge_outgoing(node) for node in machines
         )
-        if impairment is not None:
-            found.append(impairment)
-    if len(found) != 1:
+        found = {each.node: each for each in verdicts if each is not None}
+        blamed = {machines[node] for node in found}
+        if len(blamed) != 1 or any(
+            self.has_symptoms(node, blamed) for node in machines if machines[node] not in blamed
+        ):
+            return {}
+        return found
+
+    def has_symptoms(self, node: int, ignored: Collection[Machine] = ()) -> bool:
+        """Whether any report speaks against the broker, even if that is too little for a verdict. Those of the
+        `ignored` machines do not count."""
+        if node in self._reports and (self._has_hung_disk(node) or self._judge_outgoing(node, ignored)):
+            return True
+        return any(
+            each.should_be_reachable and each.failing_ms is not None for each in self._list_probes_of(node, ignored)
+        )
+
+    def _has_hung_disk(self, node: int) -> bool:
+        return any(each.is_hung(self._after_ms) for each in self._reports[node].disks)
+
+    def _judge_disks(self, node: int) -> Impairment | None:
+        for disk in self._reports[node].disks:
+            if disk.is_hung(self._after_ms) and disk.pending_ms >= SLOWER_FACTOR * self._find_slowest_other_ms(node):
+                return Impairment(node, f"the disk of {disk.path} hangs", can_follow=False)
         return None
-    others = {node: report for node, report in reports.items() if node != found[0].node}
-    return None if any(_has_symptoms(each, others, after_ms) for each in others) else found[0]
+
+    def _find_slowest_other_ms(self, node: int) -> float:
+        others = (each for other, each in self._reports.items() if self._machines[other] != self._machines[node])
+        disks = (disk for each in others for disk in each.disks)
+        return max((max(each.pending_ms, each.longest_sync_ms, each.median_sync_ms) for each in disks), default=0)
+
+    def _judge_listeners(self, node: int) -> Impairment | None:
+        if self._reports[node].responsive_ms < self._after_ms:
+            return None  # Its accept queue may have overflowed for lack of CPU time, or in a storm of logins.
+        probes = self._list_probes_of(node)
+        failed = [each for each in probes if each.failing_ms is not None and each.should_be_reachable]
+        for probe in sorted(failed, key=lambda each: each.role != ListenerRole.REPLICATION):
+            if self._are_all_unreachable([each for each in probes if each.name == probe.name]):
+                reason = f"the other brokers cannot connect to {probe.host}:{probe.port}"
+                if probe.role == ListenerRole.CLIENTS:
+                    return Impairment(node, reason, can_commit=True)
+                return Impairment(
+                    node, reason, can_follow=all(each.failing_ms is None for each in self._list_outgoing(node))
+                )
+        return None
+
+    def _judge_outgoing(self, node: int, ignored: Collection[Machine] = ()) -> Impairment | None:
+        """Such a broker can neither follow, nor complete the transactions that it coordinates."""
+        probes = self._list_outgoing(node)
+        if not self._are_all_unreachable(probes):
+            return None
+        ignored = {*ignored, self._machines[node]}
+        for probe in probes:
+            results = [each for each in self._list_probes_of(probe.node, ignored) if each.name == probe.name]
+            if not results or any(each.has_failed_recently for each in results):
+                return None  # That port may be closed, or this broker has not noticed its repair yet.
+        return Impairment(node, "it cannot connect to any other broker", can_follow=False)
+
+    def _are_all_unreachable(self, probes: Collection[ListenerHealth]) -> bool:
+        return len(probes) >= WITNESSES_MIN and all(each.is_unreachable(self._after_ms) for each in probes)
+
+    def _list_outgoing(self, node: int) -> list[ListenerHealth]:
+        return [each for each in self._probes_by[node] if each.role == ListenerRole.REPLICATION]
+
+    def _list_probes_of(self, node: int, ignored: Collection[Machine] = ()) -> list[ListenerHealth]:
+        return [each for witness, each in self._probes_of.get(node, ()) if witness not in ignored]
 
 
-def has_symptoms(node: int, reports: Reports, after_ms: int) -> bool:
-    """Whether any report speaks against the broker, even if that is too little for a verdict."""
-    return _has_symptoms(node, without_listeners_lost_by_all(reports), after_ms)
+def summarize(report: HealthReport, after_ms: int) -> object:
+    """Returns a value that changes when a fault in the report begins, ends, or has lasted long enough for a verdict."""
+    failures = [
+        (each.node, each.name, each.failing_ms is None, each.is_unreachable(after_ms))
+        for each in report.listeners
+        if each.failing_ms is not None or each.has_failed_recently
+    ]
+    return failures, [each.is_hung(after_ms) for each in report.disks], report.responsive_ms >= after_ms
 
 
-def _has_symptoms(node: int, reports: Reports, after_ms: int) -> bool:
-    if node in reports and any(each.is_hung(after_ms) for each in reports[node].disks):
-        return True
-    if node in reports and _judge_outgoing(node, reports, after_ms):
-        return True
-    return any(each.should_be_reachable and each.failing_ms is not None for each in _probes_of(node, reports))
-
-
-def can_elect_without(node: int, voters: Collection[int], following: Collection[int], reports: Reports) -> bool:
+def can_elect_without(nodes: Set[int], voters: Collection[int], following: Collection[int], reports: Reports) -> bool:
     """Whether the other voters form a majority. `following` are those that fetch the metadata log, which does not show
     that they accept connections."""
     closed = {
         each.node
         for witness, report in reports.items()
         for each in report.listeners
-        if witness != node and each.role == ListenerRole.CONTROLLER and each.failing_ms is not None
+        if witness not in nodes and each.role == ListenerRole.CONTROLLER and each.failing_ms is not None
     }
-    return len(set(following) - closed - {node}) > len(voters) // 2
-
-
-def _judge_disks(node: int, reports: Reports, after_ms: int) -> Impairment | None:
-    others = [disk for other, report in reports.items() if other != node for disk in report.disks]
-    slowest_ms = max((max(each.pending_ms, each.longest_sync_ms, each.median_sync_ms) for each in others), default=0)
-    for disk in reports[node].disks:
-        if disk.is_hung(after_ms) and disk.pending_ms >= SLOWER_FACTOR * slowest_ms:
-            return Impairment(node, f"the disk of {disk.path} hangs", can_follow=False)
-    return None
-
-
-def _judge_listeners(node: int, reports: Reports, after_ms: int) -> Impairment | None:
-    if reports[node].responsive_ms < after_ms:
-        return None  # Its accept queue may have overflowed for lack of CPU time, or in a storm of logins.
-    probes = _probes_of(node, reports)
-    for probe in sorted(probes, key=lambda each: each.role != ListenerRole.REPLICATION):
-        results = [each for each in probes if each.name == probe.name]
-        is_agreed = len(results) >= WITNESSES_MIN and all(each.is_unreachable(after_ms) for each in results)
-        if is_agreed and probe.should_be_reachable:
-            reason = f"the other brokers cannot connect to {probe.host}:{probe.port}"
-            if probe.role == ListenerRole.CLIENTS:
-                return Impairment(node, reason, can_commit=True)
-            return Impairment(node, reason, can_follow=_reaches_leaders(reports[node]))
-    return None
-
-
-def _judge_outgoing(node: int, reports: Reports, after_ms: int) -> Impairment | None:
-    """Such a broker can neither follow, nor complete the transactions that it coordinates."""
-    probes = [each for each in reports[node].listeners if each.role == ListenerRole.REPLICATION]
-    if len(probes) < WITNESSES_MIN or not all(each.is_unreachable(after_ms) for each in probes):
-        return None
-    others = {other: report for other, report in reports.items() if other != node}
-    for probe in probes:
-        results = [each for each in _probes_of(probe.node, others) if each.name == probe.name]
-        if not results or any(each.has_failed_recently for each in results):
-            return None  # That port may be closed, or this broker has not noticed its repair yet.
-    return Impairment(node, "it cannot connect to any other broker", can_follow=False)
-
-
-def _reaches_leaders(report: HealthReport) -> bool:
-    return all(each.failing_ms is None for each in report.listeners if each.role == ListenerRole.REPLICATION)
-
-
-def _probes_of(node: int, reports: Reports) -> list[ListenerHealth]:
-    """Returns the results for the listeners that a leader of partitions needs."""
-    roles = ListenerRole.REPLICATION, ListenerRole.CLIENTS
-    return [
-        each for report in reports.values() for each in report.listeners if each.node == node and each.role in roles
-    ]
+    return len(set(following) - closed - nodes) > len(voters) // 2

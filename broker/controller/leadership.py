@@ -166,19 +166,20 @@ def full_disk_records(view: ControllerView, broker_id: int) -> Steps[list[Versio
 
 
 def impaired_broker_records(
-    view: ControllerView, impairment: Impairment, left_isrs: set[tuple[Uuid, int]]
+    view: ControllerView, impairment: Impairment, left_isrs: set[tuple[Uuid, int]], others: Collection[Impairment] = ()
 ) -> Steps[list[VersionedRecord]]:
     """Returns records that move the broker's leaderships to replicas that can commit.
 
     If it cannot follow, it also leaves each ISR that keeps its minimum without it. Those partitions are added to
-    `left_isrs`, and it does not leave them again."""
+    `left_isrs`, and it does not leave them again. The `others` of its machine cannot take over."""
     broker_id = impairment.node
+    impaired = {broker_id, *(each.node for each in others)}
     records = []
     min_insync_replicas = cache(view.min_insync_replicas)
     for topic, partition_id, partition in (yield from concerned_partitions(view.image, has_in_sync(broker_id))):
         yield
         needed = min(min_insync_replicas(topic.name), len(partition.replicas))
-        healthy = {each for each in partition.replicas if each != broker_id and is_writable(view, partition, each)}
+        healthy = {each for each in partition.replicas if each not in impaired and is_writable(view, partition, each)}
         if not impairment.can_follow and len(healthy) < needed:
             continue  # Another leader would have to wait for this broker.
         is_leader = partition.leader == broker_id

@@ -95,7 +95,13 @@ def create_topics(
 
 
 def _create_placer(view: ControllerView, random: Random) -> ReplicaPlacer:
-    return ReplicaPlacer(view.image.cluster, random, view.avoided_brokers(), uses_stopping=view.min_replicas() > 1)
+    return ReplicaPlacer(
+        view.image.cluster,
+        random,
+        view.avoided_brokers(),
+        uses_stopping=view.min_replicas() > 1,
+        listener=view.settings.inter_broker_listener,
+    )
 
 
 def _choose_min_replicas(view: ControllerView, placer: ReplicaPlacer, is_application: bool) -> int:

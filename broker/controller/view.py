@@ -107,6 +107,7 @@ class ControllerSettings(NamedTuple):
     revokes_tokens: bool = False
     """Whether a user's delegation tokens end with its password."""
     super_users: Set[str] = frozenset()
+    inter_broker_listener: str = "PLAINTEXT"
 
 
 class ControllerView(NamedTuple):

@@ -13,12 +13,14 @@ from typing import Final
 from broker.cluster.peer_probes import PeerProbes, find_targets
 from broker.environment.loop_monitor import LoopMonitor
 from broker.environment.periodic import PeriodicJobs
+from broker.metadata.broker_hosts import list_hosts
 from broker.metadata.image import ClusterImage
 from broker.network.server.connection import Connection
 from broker.node.broker_role import BrokerRole
 from broker.node.client_redirect import ClientRedirect
 from broker.replication.replica import Replica
 from common.log_throttle import LogThrottle
+from common.machines import find_machines
 from protocol.extensions.node_health import FAULT_AFTER_MS, DiskHealth, HealthReport, HealthStatus
 from raft.driver import RaftDriver
 from raft.voters import VoterSet
@@ -107,7 +109,14 @@ class HealthMonitor:
         """The verdict arrives after the leaderships that it moves, and a consumer keeps its read replica for minutes.
         So this broker's own probes count too: if they are wrong, a consumer only reads from the leader."""
         impairment = self._broker.lifecycle.impairment
-        return self._probes.find_closed_peers() | (set() if impairment is None else {impairment.node})
+        found = self._probes.find_closed_peers() | (set() if impairment is None else {impairment.node})
+        if not found:
+            return found
+        # Both name only some of a machine's brokers.
+        brokers = self._services.metadata.image.cluster.brokers.values()
+        machines = find_machines(list_hosts(brokers, self._services.config.inter_broker_listener_name))
+        faulty = {machines.get(each) for each in found}
+        return {node for node, machine in machines.items() if machine in faulty}
 
     def _update_probe_targets(self) -> None:
         cluster, voters = self._services.metadata.image.cluster, self._raft.voters

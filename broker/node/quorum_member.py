@@ -356,6 +356,7 @@ def _settings(config: NodeConfig, cluster_id: str, *, ignores_case: bool) -> Con
         cluster_id=cluster_id,
         default_replication_factor=config.default_replication_factor,
         num_partitions=config.num_partitions,
+        inter_broker_listener=config.inter_broker_listener_name,
         delete_topic_enable=config.delete_topic_enable,
         voter_ids=tuple(voter.id for voter in config.controller_quorum_voters),
         tokens=_token_settings(config),

@@ -1,7 +1,7 @@
 """A broker's evidence about its own disks and its peers' listeners, and the controller's verdict.
 
-A broker sends its `HealthReport` in each heartbeat, and the response names the impaired broker, if there is one. Tools
-read both from an entry of DescribeConfigs that must be named.
+A broker sends its `HealthReport` in each heartbeat, and the response names an impaired broker: the sender if it is
+one. Tools read both from an entry of DescribeConfigs that must be named.
 """
 
 from __future__ import annotations
@@ -101,6 +101,8 @@ def find_listeners_lost_by_all(reports: Iterable[HealthReport]) -> set[str]:
 def without_listeners_lost_by_all(reports: Mapping[int, HealthReport]) -> dict[int, HealthReport]:
     """Returns the reports with only the evidence that can speak against a single node."""
     lost = find_listeners_lost_by_all(reports.values())
+    if not lost:
+        return dict(reports)
     return {
         node: msgspec.structs.replace(
             report,

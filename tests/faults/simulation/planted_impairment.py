@@ -14,7 +14,7 @@ CHANGES = {
 
 
 def _impairment_overlooked():
-    return patch("broker.controller.impaired_brokers.find_impairment", lambda *_: None)
+    return patch("broker.controller.impairment.Evidence.find_impairments", lambda *_: {})
 
 
 IMPAIRMENT_BUGS = (

@@ -2,7 +2,7 @@
 
 from unittest.mock import Mock
 
-from broker.cluster.peer_probes import find_targets
+from broker.cluster.peer_probes import choose_peers, find_targets
 from config.properties import load_node_config
 from protocol.extensions.node_health import HEALTH_FEATURE
 from raft.voters import NO_VOTERS, ReplicaKey
@@ -43,3 +43,12 @@ def test_the_address_of_a_replaced_voter_is_not_probed():
 
 def test_a_large_cluster_costs_no_more():
     assert find_hosts(8, *map(probed_broker, range(1, 11))) == ["host9", "host10", "host1", "host2"]
+
+
+def test_each_broker_probes_and_is_probed_by_each_other_machine():
+    machines = dict(enumerate("aaaaaaabbc"))
+    peers = {node: choose_peers(node, machines) for node in machines}
+    for node, machine in machines.items():
+        others = set("abc") - {machine}
+        assert {machines[each] for each in peers[node]} == others
+        assert {machines[each] for each in machines if node in peers[each]} == others

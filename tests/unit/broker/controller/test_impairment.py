@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from broker.controller.impairment import can_elect_without, find_impairment, has_symptoms
+from broker.controller.impairment import Evidence, can_elect_without
 from broker.controller.leadership import impaired_broker_records
 from broker.environment.time_slicing import run_to_completion
 from protocol.extensions.node_health import DiskHealth, HealthReport, Impairment, ListenerHealth, ListenerRole
@@ -47,6 +47,10 @@ def with_clients_port(reports, failing, **options):
     return {node: replace(each, listeners=each.listeners + other[node].listeners) for node, each in reports.items()}
 
 
+def weigh(reports, machines=None):
+    return Evidence({each: each for each in reports} | (machines or {}), reports, 9000)
+
+
 VERDICTS = {
     "healthy": (build_reports(), None),
     "a hung disk": (build_reports({1: HUNG}), DISK),
@@ -87,13 +91,38 @@ VERDICTS = {
 
 @pytest.mark.parametrize(("reports", "expected"), VERDICTS.values(), ids=VERDICTS)
 def test_verdict(reports, expected):
-    assert find_impairment(list(reports), reports, 9000) == expected
-    assert find_impairment([*reports, 9], reports, 9000) is None, "broker 9 reports nothing"
+    assert weigh(reports).find_impairments() == ({1: expected} if expected else {})
+    assert not weigh(reports, {9: 9}).find_impairments(), "broker 9 reports nothing"
+
+
+INWARDS = [(witness, peer) for witness in (2, 3) for peer in (1, 4)]
+
+
+@pytest.mark.parametrize(
+    ("faults", "expected"),
+    [
+        ({"disks": {1: HUNG, 4: HUNG}}, {1, 4}),
+        ({"disks": {1: HUNG, 4: {"pending_ms": 8000}}}, {1}),
+        ({"disks": {1: HUNG, 4: HUNG, 2: HUNG}}, set()),
+        ({"failing": INWARDS}, {1, 4}),
+        ({"failing": [each[::-1] for each in INWARDS]}, {1, 4}),
+        ({"failing": INWARDS, "disks": {2: HUNG}}, set()),
+        ({"failing": [(1, 2), (4, 2)]}, set()),
+    ],
+)
+def test_the_nodes_of_a_machine_are_one_fault(faults, expected):
+    assert weigh(build_reports(size=4, **faults), {1: "a", 4: "a"}).find_impairments().keys() == expected
+
+
+def test_a_leadership_does_not_move_within_an_impaired_machine():
+    view = build_view([1, 2, 3], [1, 2, 3], [])
+    [(record, _)] = run_to_completion(impaired_broker_records(view, PORT, set(), [replace(PORT, node=2)]))
+    assert record.leader == 3
 
 
 def test_a_clients_port_that_all_have_lost_prolongs_no_demotion():
-    assert has_symptoms(1, build_reports(failing=TO_FIRST, role=CLIENTS), 9000)
-    assert not has_symptoms(1, build_reports(failing=EVERYWHERE, role=CLIENTS), 9000)
+    assert weigh(build_reports(failing=TO_FIRST, role=CLIENTS)).has_symptoms(1)
+    assert not weigh(build_reports(failing=EVERYWHERE, role=CLIENTS)).has_symptoms(1)
 
 
 @pytest.mark.parametrize(
@@ -108,7 +137,7 @@ def test_a_clients_port_that_all_have_lost_prolongs_no_demotion():
     ],
 )
 def test_majority_without_the_controller(voters, following, failing, expected):
-    assert can_elect_without(1, voters, following, build_reports(failing=failing, role=CONTROLLER)) is expected
+    assert can_elect_without({1}, voters, following, build_reports(failing=failing, role=CONTROLLER)) is expected
 
 
 def build_view(replicas, isr, elr):

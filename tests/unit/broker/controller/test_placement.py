@@ -124,10 +124,10 @@ def test_a_name_that_all_share_does_not_make_them_one_host() -> None:
         assert hosts_of(replicas) == {1, 2}
 
 
-def test_unfenced_brokers_come_before_other_hosts() -> None:
+def test_a_host_that_restarts_still_gets_its_replica() -> None:
     records = [broker_record(1, host="a"), broker_record(2, host="a"), broker_record(3, host="b", fenced=True)]
     for replicas in ReplicaPlacer(cluster_of(*records), SeededRandom()).place(10, 2):
-        assert set(replicas) == {1, 2}
+        assert replicas[1] == 3
 
 
 def test_brokers_on_their_way_down_or_cordoned_take_nothing() -> None:

@@ -1,0 +1,20 @@
+"""The hosts of registered brokers, from which `common/machines.py` finds their machines."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from broker.metadata.registrations import BrokerRegistration
+
+
+def list_hosts(brokers: Iterable[BrokerRegistration], listener_name: str) -> dict[int, str]:
+    """Returns each broker's host on the listener between brokers.
+
+    A dedicated controller need not know that listener's name. The hosts of all listeners then stand in for it.
+    """
+    return {
+        broker.id: broker.listeners[listener_name].host
+        if listener_name in broker.listeners
+        else ",".join(sorted({each.host for each in broker.listeners.values()}))
+        for broker in brokers
+    }
