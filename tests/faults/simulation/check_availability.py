@@ -1,6 +1,7 @@
-"""Liveness during a fault: if only one node of a healthy cluster has it, every partition commits again meanwhile.
+"""Liveness during a fault: if only one host of a healthy cluster has it, every partition commits again meanwhile.
 And while that node recovers, no record waits long for its commit."""
 
+from broker.cluster.peer_probes import PEERS_MAX
 from tests.faults.simulation.check import Check, all_replicas_of, running
 from tests.faults.simulation.check_health import RECOVERY_S
 from tests.faults.simulation.clients import TOPIC
@@ -16,7 +17,7 @@ class AvailabilityCheck(Check):
     async def await_commits_without(self, faulty, *, may_end=False):
         world = self.world
         deadline, when = world.loop.now + COMMIT_AGAIN_S, f"{COMMIT_AGAIN_S} s into the fault of {faulty}"
-        lives = [each.life for each in world.machines if not (may_end and each is faulty)]
+        lives = [each.life for each in world.machines if not (may_end and each.host == faulty.host)]
         names = {each.topic_partition for _, node in running(world.brokers) for each in all_replicas_of(node)}
         ends = {}
 
@@ -57,7 +58,7 @@ class AvailabilityCheck(Check):
         world.counts["long recoveries"] += world.loop.now - began_s > 2 * COMMIT_IN_RECOVERY_S
 
     def _find_leaders(self, faulty):
-        others = (node for machine, node in running(self.world.brokers) if machine is not faulty)
+        others = (node for machine, node in running(self.world.brokers) if machine.host != faulty.host)
         replicas = (each for node in others for each in all_replicas_of(node))
         return {
             each.topic_partition: each for each in replicas if each.state.is_leader and each.state.has_enough_in_sync
@@ -66,10 +67,11 @@ class AvailabilityCheck(Check):
     def _why_not_healthy(self):
         if reason := self.world.health.why_not_healthy():
             return reason
+        hosts = {each.host for each in self.world.brokers}
         for machine, node in running(self.world.brokers):
             listeners = node.health.status().report.listeners
-            reached = {each.node for each in listeners}
-            if len(reached) < len(self.world.brokers) - 1 or any(each.failing_ms is not None for each in listeners):
+            reached = {each.host for each in listeners}
+            if len(reached) < min(len(hosts) - 1, PEERS_MAX) or any(each.failing_ms is not None for each in listeners):
                 return f"{machine} has not reached all listeners: {listeners}"
         return ""
 

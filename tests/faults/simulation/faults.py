@@ -34,6 +34,7 @@ from tests.faults.simulation.plan import (
     ELECTION_FAULTS,
     LAST_REPLICA_FAULTS,
     LASTING_NODE_FAULTS,
+    MACHINE_FAULTS,
     OBJECT_FAULTS,
     QUIET_FAULTS,
     SECTOR_FAULTS,
@@ -68,6 +69,7 @@ ALL: Final = (
     *ALWAYS, *WITH_DIRECTORIES, *WITH_VOTERS, *WITH_POWER, *WITH_ELIGIBLE_LEADERS, *WITH_WORKERS, *LAST_REPLICA_FAULTS,
     *ELECTION_FAULTS, *BACKUP_FAULTS, *STORE_FAULTS, *COMBINED_FAULTS, *OBJECT_FAULTS, *TIERING_FAULTS,
     *DIRECTORY_FAULTS, *UNRELIABLE_STORE_FAULTS, *SECTOR_FAULTS, *LASTING_NODE_FAULTS, *BACKLOG_FAULTS, *QUIET_FAULTS,
+    *MACHINE_FAULTS, "power_cut_host", "lose_host",
 )  # fmt: skip
 SUPERVISE_S: Final = 0.25
 FAULTS_MAX: Final = 25
@@ -200,6 +202,15 @@ class Faults:
     def _kill(self) -> str | None:
         return self._end(self._one())
 
+    def _kill_host(self, *, with_power: bool = True) -> str | None:
+        machine = self._rng.choice(self._world.machines)
+        for each in self._world.on_host_of(machine):
+            each.end(with_power=with_power)
+        return machine.host
+
+    def _power_cut_host(self) -> str | None:
+        return self._kill_host(with_power=False)
+
     def _kill_leader(self) -> str | None:
         return self._end(self._leader())
 
@@ -326,7 +337,7 @@ class Faults:
         self._later(end_fault, longest_s, shortest_s)
 
     def _others(self, machine: Machine, *, with_clients: bool) -> list[str]:
-        hosts = [other.host for other in self._world.machines if other is not machine]
+        hosts = [other.host for other in self._world.machines if other.host != machine.host]
         return hosts + ([client.life.host for client in self._world.clients] if with_clients else [])
 
     def _isolated(self, machine: Machine | None) -> str | None:

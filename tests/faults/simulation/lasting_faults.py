@@ -1,4 +1,6 @@
-"""Faults that leave one node half working, and that end only after the cluster has coped with them."""
+"""Faults that leave the nodes of one host half working, and that end only after the cluster has coped with them."""
+
+import math
 
 from tests.faults.simulation.check_availability import AvailabilityCheck
 from tests.faults.simulation.disk_faults import DiskFaults
@@ -10,7 +12,7 @@ SECOND_FAULT_CHANCE = 0.3
 
 class LastingFaults(DiskFaults):
     async def _hang_syncs(self):
-        return await self._strike_lastingly(lambda machine: HungSyncs(machine).end)
+        return await self._strike_lastingly(self._hang_disk)
 
     async def _close_replication_port(self):
         return await self._strike_lastingly(lambda machine: self._close_port(machine, REPLICATION_PORT))
@@ -21,6 +23,20 @@ class LastingFaults(DiskFaults):
     async def _cut_off_from_nodes(self):
         return await self._strike_lastingly(self._cut_off)
 
+    async def _lose_host(self):
+        return await self._strike_lastingly(self._switch_off, may_end=True)
+
+    def _hang_disk(self, machine):
+        hung = [HungSyncs(each) for each in self._world.on_host_of(machine)]
+        return lambda: [each.end() for each in hung]
+
+    def _switch_off(self, machine):
+        nodes = self._world.on_host_of(machine)
+        for each in nodes:
+            each.end(with_power=not self._world.plan.is_synced)
+            self._restart_at[each.id] = math.inf
+        return lambda: [self._restart_at.pop(each.id) for each in nodes]
+
     def _cut_off(self, machine):
         network = self._world.network
         for other in self._others(machine, with_clients=False):
@@ -29,10 +45,11 @@ class LastingFaults(DiskFaults):
         return network.heal
 
     def _close_port(self, machine, port):
-        self._world.network.closed_ports.add((machine.host, port))
+        for each in self._world.on_host_of(machine):
+            self._world.network.closed_ports.add((each.host, self._world.plan.port_of(each.id, port)))
         return self._world.network.heal
 
-    async def _strike_lastingly(self, strike):
+    async def _strike_lastingly(self, strike, *, may_end=False):
         """`strike` returns the function that ends its fault."""
         world, rng = self._world, self._rng
         self._heal()
@@ -47,7 +64,7 @@ class LastingFaults(DiskFaults):
             if rng.random() < SECOND_FAULT_CHANCE:
                 await self._add_second_fault()
             else:
-                await check.await_commits_without(machine)
+                await check.await_commits_without(machine, may_end=may_end)
             await world.sleep(rng.uniform(0, 3))
         finally:
             end()

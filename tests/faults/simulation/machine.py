@@ -1,4 +1,7 @@
-"""A machine of a simulation: a disk in memory, a clock that drifts, and at most one process, which is a whole node."""
+"""A machine of a simulation: a disk in memory, a clock that drifts, and at most one process, which is a whole node.
+
+Several may share a host, as the nodes of one real machine do.
+"""
 
 from __future__ import annotations
 
@@ -56,12 +59,14 @@ class Machine:
         properties: Mapping[str, str],
         rng: random.Random,
         on_bug: Callable[[str], None],
+        *,
+        host: str | None = None,
     ) -> None:
         """`on_bug` is called with exceptions that no fault explains."""
         self.id = node_id
         self.properties: dict[str, str] = {}
         self.reconfigure(properties)
-        self.host = f"10.0.0.{node_id}"
+        self.host = host or f"10.0.0.{node_id}"
         self.disk = Disk(seed=rng.randrange(1 << 30))
         self.directories = properties["log.dirs"].split(",")
         """Its log directories; the first has the metadata."""

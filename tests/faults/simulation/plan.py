@@ -69,6 +69,8 @@ class Plan:
     """Whether files and objects may be damaged. Such a run has a `Resumer`, and `KeptRecordsCheck` watches it."""
     has_quiet_producers: bool = field(default=False, repr=False)
     has_replication_listener: bool = field(default=False, repr=False)
+    shared_hosts: dict[int, int] = field(default_factory=dict, repr=False)
+    """The brokers that run on the host of another node, with the id of that node."""
     pause_max_s: float = field(default=math.inf, repr=False)
     """Limits a producer's pauses, which grow to 20 times `think_s` if it pipelines and has written plenty."""
     cluster_settings: dict[str, str] = field(default_factory=dict, repr=False)
@@ -81,6 +83,12 @@ class Plan:
     """Faults in addition to all that fit."""
     properties: dict[str, str] = field(default_factory=dict)
     topic_configs: dict[str, str] = field(default_factory=dict)
+
+    def host_of(self, node: int) -> str:
+        return f"10.0.0.{self.shared_hosts.get(node, node)}"
+
+    def port_of(self, node: int, usual_port: int) -> int:
+        return usual_port + 10 * node * (node in self.shared_hosts)
 
     @property
     def has_backup(self) -> bool:
@@ -165,6 +173,13 @@ QUIET_PRODUCERS: Final = range(14_000_000, 15_000_000)
 """Producers of a compacted topic expire, and write again on new replicas. In odd seeds, leaders do not list them."""
 QUIET_FAULTS: Final = (*("move_prices",) * 4, "move_prices_directory", "kill_prices_leader", "roll")
 QUIET_FLOOR: Final = {"faults": 5, "writes after the expiry": 8}
+MACHINES: Final = range(16_000_000, 17_000_000)
+"""Five to nine nodes share three to five hosts. In even seeds, one host at a time has a fault until the others have
+taken over. In odd seeds, faults of hosts and nodes overlap."""
+MACHINE_FAULTS: Final = (
+    "kill_host", "kill_host", "isolate", "one_way", "kill_leader", "kill_controller", "crash_at_step", "reassign",
+)  # fmt: skip
+MACHINE_FLOOR: Final = {"acknowledged": 50, "faults": 1}
 CLIENTS_PORT: Final = 9092
 REPLICATION_PORT: Final = 9094
 SYNC_FAULTS: Final = (*("fail_sync",) * 5, "kill_leader", "isolate")
@@ -239,6 +254,8 @@ def _plan_of_range(seed: int, rng: random.Random) -> Plan:
     plan = draw_plan(rng)
     if seed in QUIET_PRODUCERS:
         return _with_quiet_producers(plan, rng)
+    if seed in MACHINES:
+        return _with_shared_hosts(seed, plan, rng)
     if seed in BACKLOGS:
         return _with_backlogs(plan, rng)
     if seed in IMPAIRED:
@@ -364,6 +381,22 @@ def _with_quiet_producers(plan: Plan, rng: random.Random) -> Plan:
     )
 
 
+def _with_shared_hosts(seed: int, plan: Plan, rng: random.Random) -> Plan:
+    size, hosts = rng.randint(5, 9), rng.choice((3, 3, 4, 5))
+    plan = replace(
+        with_lasting_faults(plan, rng),
+        controllers=(1, 2, 3),
+        brokers=tuple(range(1, size + 1)),
+        shared_hosts={node: rng.randint(1, hosts) for node in range(hosts + 1, size + 1)},
+        floor=MACHINE_FLOOR,
+    )
+    if seed % 2 == 0:
+        return replace(plan, faults=1, kinds=(*LASTING_NODE_FAULTS, "hang_syncs", "lose_host"))
+    kinds = MACHINE_FAULTS + ("power_cut_host",) * 2 * plan.is_synced + ("add_voter", "remove_voter") * plan.is_dynamic
+    left_out = (hosts - 3) * plan.is_dynamic
+    return replace(plan, controllers=tuple(range(1, hosts + 1)), left_out=left_out, faults=5, kinds=kinds)
+
+
 def _with_backlogs(plan: Plan, rng: random.Random) -> Plan:
     return replace(
         with_lasting_faults(plan, rng),
@@ -434,6 +467,8 @@ def counts_for(seed: int) -> dict[str, int]:
     """Returns the minimum of each event for a run of this seed to count."""
     if seed in QUIET_PRODUCERS:
         return QUIET_FLOOR
+    if seed in MACHINES:
+        return MACHINE_FLOOR
     if seed in BACKLOGS:
         return BACKLOG_FLOOR
     if seed in IMPAIRED:

@@ -56,6 +56,7 @@ from tests.faults.simulation.network import Network
 from tests.faults.simulation.object_store import LATE_S, SimulatedStore
 from tests.faults.simulation.plan import (
     BACKUP_PREFIX,
+    CLIENTS_PORT,
     FOCUSED,
     REPLICATION_PORT,
     STORE_PREFIX,
@@ -362,8 +363,9 @@ class World:
         nodes = sorted({*plan.controllers, *plan.brokers})
         for node in nodes:
             roles = [role for role, of in (("broker", plan.brokers), ("controller", plan.controllers)) if node in of]
-            listeners = [f"PLAINTEXT://10.0.0.{node}:9092"] if node in plan.brokers else []
-            listeners += [f"CONTROLLER://10.0.0.{node}:9093"] if node in plan.controllers else []
+            host = plan.host_of(node)
+            listeners = [f"PLAINTEXT://{host}:{plan.port_of(node, CLIENTS_PORT)}"] if node in plan.brokers else []
+            listeners += [f"CONTROLLER://{host}:9093"] if node in plan.controllers else []
             properties = {
                 **PROPERTIES,
                 "process.roles": ",".join(roles),
@@ -383,9 +385,9 @@ class World:
                 **plan.properties,
             }
             rng = random.Random(self.rng.randrange(1 << 60))
-            machine = Machine(self.loop, self.network, node, properties, rng, self.violation)
+            machine = Machine(self.loop, self.network, node, properties, rng, self.violation, host=host)
             if plan.has_replication_listener and node in plan.brokers:
-                machine.add_replication_listener(REPLICATION_PORT)
+                machine.add_replication_listener(plan.port_of(node, REPLICATION_PORT))
             machine.rate = 1 + self.rng.uniform(-plan.drift, plan.drift)
             machine.store = self.store
             self.machines.append(machine)
@@ -433,6 +435,9 @@ class World:
     @property
     def brokers(self) -> list[Machine]:
         return [machine for machine in self.machines if machine.id in self.plan.brokers]
+
+    def on_host_of(self, machine: Machine) -> list[Machine]:
+        return [each for each in self.machines if each.host == machine.host]
 
     async def _make_topic(self) -> None:
         plan = self.plan
