@@ -6,6 +6,7 @@ The ones that need only a new node work in this order, and a test runs them.
 from __future__ import annotations
 
 import argparse
+import re
 from typing import Final, NoReturn
 
 SHOWN_MAX: Final = 3
@@ -187,6 +188,10 @@ class CommandParser(argparse.ArgumentParser):
     def error(self, message: str) -> NoReturn:
         if message.startswith("unrecognized") and "--dir" in message.replace("=", " ").split():
             message += ". To use the node that `init --dir` has set up, first run: export BARNABAS_DIR=FOLDER"
+        elif message.startswith("unrecognized") and "--brokers" in message.replace("=", " ").split():
+            message += ". The option for the cluster's address is -b HOST:PORT"
+        elif self.prog == "barnabas topic" and (found := re.search(r"invalid choice: '(consume|produce)'", message)):
+            message = f"there is no action {found[1]}; did you mean `barnabas {found[1]} TOPIC`?"
         super().error(message)
 
 

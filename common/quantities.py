@@ -23,7 +23,7 @@ def size_text(size: object) -> str:
     left, unit = float(size), 0
     while left >= (999.5 if unit else 1000) and unit < len(_SIZES) - 1:
         left, unit = left / 1000, unit + 1
-    return f"{_three_digits(left)} {_SIZES[unit]}" if unit else f"{size} bytes"
+    return f"{_three_digits(left)} {_SIZES[unit]}" if unit else f"{size} byte{'' if size == 1 else 's'}"
 
 
 def _three_digits(number: float) -> str:

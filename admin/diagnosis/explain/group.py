@@ -269,7 +269,8 @@ def _last_rebalance(facts: GroupFacts) -> Iterator[str]:
         text += ", with the same members: one of them joined again, with other topics or more partitions"
     yield f"{text}."
     if facts.reason is not None:
-        yield f"Its coordinator says why: {facts.reason}."
+        # The coordinator's log adds the client's own reason, which most libraries do not send.
+        yield f"Its coordinator says why: {facts.reason.replace(' (no reason given)', '')}."
     elif facts.left:
         yield "The metrics of a Barnabas coordinator would show whether it left by itself or timed out (--metrics)."
     if facts.generations_seen > 2 and facts.seen_since_ms is not None:
