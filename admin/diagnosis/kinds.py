@@ -488,9 +488,9 @@ RECORDS_EXPIRED: Final = _declare(
     "records-expired",
     Area.REFUSALS,
     Urgency.SENT_NOTE,
-    "Records [were deleted](lag.md#losses) before a group had read them.",
+    "Records [were deleted](lag.md#losses) before a group had committed them, so it may not have read them.",
     impact=Impact.APPLICATION,
-    headline="unread records were deleted",
+    headline="records were deleted before a consumer had committed them",
     alerts="RefusedOrDropped",
 )
 OFFSETS_EXPIRED: Final = _declare(

@@ -2,7 +2,7 @@
 
 Members do not matter, because a crashed consumer is none. A group is watched once it has consumed steadily, which batch
 jobs and tests never do, or if it has its own limit. A stall lasts until the offset moves, no record is left, or the
-total backlog of the partition's member reaches a new low.
+total backlog of the partition's member reaches a new low. Such a member is not too slow either.
 """
 
 from __future__ import annotations
@@ -91,8 +91,8 @@ class BacklogTracker:
         waited = position.history.measure_wait(position.next_offset, now_s)
         # A higher limit is the owner's answer to the problem, which must not stay undecided for as long.
         may_be_late = waited.seconds >= policy.limit_s or (waited.is_lower_bound and not self._is_limit_raised)
-        is_waiting = position.is_member_catching_up and position.idle_s >= policy.limit_s / 2
-        if position.trend is Progress.CATCHING_UP or is_waiting or not may_be_late:
+        has_new_low = position.new_low_s > now_s - policy.limit_s
+        if position.trend is Progress.CATCHING_UP or has_new_low or not may_be_late:
             return None
         is_moving = position.trend is Progress.FALLING_BEHIND and position.idle_s < policy.limit_s / 2
         if waited.seconds >= policy.limit_s and is_moving and position.is_readable:

@@ -3,12 +3,13 @@
 A commit below the log's start is no loss in itself, because consumers fetch long before they commit. So deleted offsets
 count once the group's commit is overdue, or if a commit jumps over them. Compaction does not move the log's start.
 
-Without members, nothing shows that a consumer was running between two commits. It is assumed that none was.
+Without members, nothing shows that a consumer was running between two commits. It is assumed that none was, and the
+loss is uncertain. So is one of records that a member may have fetched.
 """
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -18,9 +19,15 @@ JUMP_STEPS: Final = 2
 """A commit has skipped deleted offsets if they are more than so many times those of the commit before."""
 
 
+class Loss(NamedTuple):
+    offsets: int
+    is_certain: bool
+
+
 class DeletedRecords(msgspec.Struct, eq=False, gc=False):
     lost: int = 0
-    """The offsets that are certainly lost, and not yet reported."""
+    """The offsets that a commit has skipped, and that are not yet reported."""
+    is_lost_certain: bool = False
     pending: int = 0
     """The deleted offsets that the group may still commit."""
     has_record: bool = False
@@ -35,7 +42,7 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
     step: int = 0
     """How far the last commit has moved, if it has left the group behind."""
 
-    def note_commit(self, before: int, after: int, start: int, *, is_behind: bool) -> None:
+    def note_commit(self, before: int, after: int, start: int, *, is_behind: bool, had_members: bool) -> None:
         """`start` is a log start offset that was read earlier than the commit `before` was last seen."""
         deleted = start - max(before, self.settled_to)
         has_jumped = self.step > 0 and after >= start and deleted > JUMP_STEPS * self.step
@@ -43,6 +50,7 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
         has_resumed = self.has_record_without_members and self.is_confirmed and after > self.pending_to
         skipped = max(0, deleted) if has_jumped or has_resumed else 0
         self.lost += skipped
+        self.is_lost_certain = has_jumped or (has_resumed and had_members)
         self.step = max(0, after - before - skipped) if is_behind else 0
         self._settle(self.settled_to)
 
@@ -64,13 +72,15 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
         self.lost = 0
         self._settle(self.pending_to)
 
-    def take(self, *, is_commit_overdue: bool) -> int:
+    def take(self, *, is_commit_overdue: bool, had_members: bool) -> Loss:
         """Returns how many offsets are lost, each only once."""
         lost, self.lost = self.lost, 0
+        is_certain = lost > 0 and self.is_lost_certain
         if is_commit_overdue and self.is_confirmed and (self.has_record or self.pending > MARKERS_MAX):
             lost += self.pending
+            is_certain |= had_members and self.has_record_without_members
             self._settle(self.pending_to)
-        return lost
+        return Loss(lost, is_certain)
 
     def _settle(self, offset: int) -> None:
         self.settled_to = self.pending_to = offset

@@ -7,11 +7,14 @@ A partition without new records or unread ones costs only the comparisons that s
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+import math
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator
 from copy import copy
 from heapq import nsmallest
 from itertools import chain
 from typing import TYPE_CHECKING, Final, NamedTuple
+
+from msgspec.structs import replace
 
 from broker.coordinator.groups.end_offsets import EARLIEST, EndOffsets
 from broker.environment.time_slicing import TimeSlicer, in_slices, portions
@@ -26,13 +29,14 @@ from broker.lag.group_offsets import (
     read_queue,
 )
 from broker.lag.history import EndOffsetHistory
+from broker.lag.lag_sample import LagSample, sum_positions
 from broker.lag.position import Position, Thresholds, summarize
 from broker.lag.retention import RetentionUsage
 from broker.lag.sampled_group import SampledGroup
 from broker.lag.watched_groups import WatchedGroupStore
 from protocol.acls import ResourceType
 from protocol.extensions.group_backlog import Backlog, BacklogKind, WatchedGroup, WatchedShards
-from protocol.extensions.group_lag import Age, GroupLag, TimeLag
+from protocol.extensions.group_lag import Age, GroupLag, Progress, TimeLag
 from protocol.extensions.refusals import RefusalKey, RefusalKind
 from protocol.ids import TopicPartition
 
@@ -51,6 +55,8 @@ SEARCHES_MAX: Final = 200
 """The limit for one sample. The others follow in the next ones."""
 UNUSED_GROUP_INTERVALS: Final = 6
 """A cluster collects thousands of groups without members or commits. Only every so many samples read those."""
+OVERDUE_S: Final = 30.0
+"""If the next sample is so late, the last one no longer describes the present."""
 
 
 class _RemotePartition(NamedTuple):
@@ -82,6 +88,8 @@ class LagMonitor:
         self._histories: dict[TopicKey, dict[int, EndOffsetHistory]] = {}
         self._sampled: dict[str, SampledGroup] = {}
         self._samples = 0
+        self._sampled_shards: set[int] = set()
+        self._sampled_s = -math.inf
         self._lowest: TopicOffsets = {}
         """The lowest committed offsets at the last sample, which still count for the unused groups."""
 
@@ -121,6 +129,7 @@ class LagMonitor:
         if doubtful:
             await self._search_records(doubtful)
         await in_slices(self._judge(shards, groups), self._clock)
+        self._sampled_shards, self._sampled_s = set(shards), self._clock.monotonic()
         await self._watched.replicate(self._image(), self._find_shards())
         await self._watched.save()
 
@@ -233,8 +242,9 @@ class LagMonitor:
             stored = self._find_stored(group)
             if (state := group.judge(stored, thresholds, self._clock)) != stored:
                 changes[group.shard.topic_partition.partition][group.id] = state
-            for topic, count in group.lost_records.items():
-                self._refusals.add(RefusalKey(RefusalKind.EXPIRED, name=topic, group=group.id), count)
+            for (topic, is_certain), count in group.lost_records.items():
+                key = RefusalKey(RefusalKind.EXPIRED, name=topic, group=group.id, is_uncertain=not is_certain)
+                self._refusals.add(key, count)
             yield
         for number, shard in self._find_shards().items():
             if shards.get(number) is shard and changes[number]:
@@ -257,6 +267,20 @@ class LagMonitor:
             await slicer.pause()
 
     # Reporting.
+
+    def has_sampled(self, shards: Iterable[int] = ()) -> bool:
+        """Whether a current sample exists, and covers these shards."""
+        is_current = self._clock.monotonic() - self._sampled_s <= self._thresholds().interval_s + OVERDUE_S
+        return is_current and self._sampled_shards.issuperset(shards)
+
+    def list_samples(self) -> Iterator[tuple[str, LagSample, bool, frozenset[str]]]:
+        """Yields each group and queue with its lag at the last sample, whether it is in use, and its topics."""
+        shards = self._find_shards() if self.has_sampled() else {}
+        for group in self._sampled.values():
+            if group.topics and shards.get(group.shard.topic_partition.partition) is group.shard:
+                positions = [each for of_topic in group.topics.values() for each in of_topic.values()]
+                topics = frozenset(name for name, _ in group.topics)
+                yield group.id, sum_positions(positions, self._sampled_s), not group.is_unused, topics
 
     def report_backlogs(self) -> Iterator[Backlog]:
         """Yields the verdicts of the last sample."""
@@ -303,10 +327,23 @@ class LagMonitor:
                 await pause()
             if partitions:
                 lag = summarize(group_id, partitions)
+                is_good = lag.total.progress in (Progress.KEEPING_UP, Progress.CATCHING_UP)
+                if is_good and any(
+                    str(each) not in partitions and is_visible(group_id, each.topic)
+                    for each in self._find_unknown_lags(group_id)
+                ):
+                    lag.total = replace(lag.total, progress=Progress.UNKNOWN)
                 lag.unmeasured = unmeasured
                 lag.has_verdict = True
                 lag.partitions = {} if only is None else partitions
                 yield lag
+
+    def _find_unknown_lags(self, group_id: str) -> Iterator[TopicPartition]:
+        """Yields the partitions that have got records since the members came, and had no commit at the last sample."""
+        for (name, _), positions in self._sampled[group_id].topics.items() if group_id in self._sampled else ():
+            for number, each in positions.items():
+                if not each.has_commit and each.has_members and each.has_unread_offsets:
+                    yield TopicPartition(name, number)
 
     def _list_groups(self, only: str | None) -> Iterator[tuple[GroupShard, str]]:
         for shard in self._groups.active_shards():

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from broker.lag.deleted_records import DeletedRecords
+from broker.lag.deleted_records import DeletedRecords, Loss
 from broker.lag.history import EndOffsetHistory
 from broker.lag.trend import LagTrend
 from protocol.extensions.group_lag import Age, GroupLag, Progress, TimeLag
@@ -183,7 +183,9 @@ class Position(msgspec.Struct, eq=False, gc=False):
             self.trend, self.lag_trend = Progress.UNKNOWN, None
         waited_s = self.history.measure_wait(committed, now_s).seconds
         is_behind = waited_s > KEEPING_UP_INTERVALS * thresholds.interval_s
-        self.deleted.note_commit(self.committed, committed, self.earlier_start, is_behind=is_behind)
+        self.deleted.note_commit(
+            self.committed, committed, self.earlier_start, is_behind=is_behind, had_members=self.had_members
+        )
         if committed < self.committed:  # A seek to offsets that are already deleted loses nothing.
             self.deleted.skip_to(self.history.start)
         self.move(committed, now_s)
@@ -213,10 +215,11 @@ class Position(msgspec.Struct, eq=False, gc=False):
         self.failed_searches = 0
         self.wait_after_move = self.history.measure_wait(self.next_offset, now_s)
 
-    def take_lost(self, limit_s: float, *, is_reported: bool = False) -> int:
+    def take_lost(self, limit_s: float, *, is_reported: bool = False) -> Loss:
         """Is called after `sample`. Returns how many offsets were deleted unread, each only once."""
         has_lost_members = self.had_members and not self.has_members  # Nobody is left who could have fetched them.
-        return self.deleted.take(is_commit_overdue=is_reported or has_lost_members or self.uncommitted_s >= limit_s)
+        is_overdue = is_reported or has_lost_members or self.uncommitted_s >= limit_s
+        return self.deleted.take(is_commit_overdue=is_overdue, had_members=self.had_members)
 
     def needs_search(self, now_s: float, thresholds: Thresholds) -> bool:
         """Whether to look for a readable record. That costs a read, so it is done only where it matters."""

@@ -46,8 +46,8 @@ class SampledGroup:
         self.backlog: Backlog | None = Backlog(group_id, BacklogKind.UNDECIDED)
         self._trackers: dict[Uuid, BacklogTracker] = {}
         self.expiry = ExpiringOffsets(group_id, shard)
-        self.lost_records: dict[str, int] = {}
-        """The offsets that the last sample has found deleted unread, by topic."""
+        self.lost_records: dict[tuple[str, bool], int] = {}
+        """The offsets that the last sample has found deleted unread, by topic and by whether that is certain."""
 
     def list_positions(self) -> dict[Key, Position]:
         return {
@@ -168,13 +168,11 @@ class SampledGroup:
 
     def _count_lost_records(self, topic: str, positions: Mapping[int, Position], reported: Collection[int]) -> None:
         limit_s = self.policy.limit_s
-        count = sum(
-            each.take_lost(limit_s, is_reported=number in reported)
-            for number, each in positions.items()
-            if not each.idle_inputs
-        )
-        if count and limit_s < math.inf:
-            self.lost_records[topic] = count
+        for number, each in positions.items():
+            if not each.idle_inputs:
+                count, is_certain = each.take_lost(limit_s, is_reported=number in reported)
+                if count and limit_s < math.inf:
+                    self.lost_records[topic, is_certain] = self.lost_records.get((topic, is_certain), 0) + count
 
     def _find_topics(self, stored: WatchedGroup) -> Iterator[tuple[str, Uuid, Mapping[int, Position]]]:
         for (name, topic_id), positions in self.topics.items():

@@ -44,6 +44,8 @@ class RefusalKey(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether many applications work without it, so that it never is a problem."""
     error: ErrorCode = ErrorCode.NONE
     """Why a request is invalid."""
+    is_uncertain: bool = False
+    """With the kind EXPIRED: whether consumers may have fetched the records before their deletion."""
 
 
 class DenyAcl(msgspec.Struct, frozen=True):

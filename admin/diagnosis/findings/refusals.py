@@ -240,9 +240,10 @@ def _describe_expired(rows: Sequence[Refusal], command: CommandFormatter) -> tup
         command("config", "set", "topic", names=[topic, "retention.ms=-1", "retention.bytes=-1"])
         for topic in sorted({each.key.name for each in rows})
     ]
+    has, read = ("may have", "committed") if all(each.key.is_uncertain for each in rows) else ("has", "read")
     return (
-        f"the group {group} has lost up to {_count(rows, 'record')} of {_name_topics(rows)}, "
-        "which were deleted before it had read them",
+        f"the group {group} {has} lost up to {_count(rows, 'record')} of {_name_topics(rows)}, "
+        f"which were deleted before it had {read} them",
         f"start or repair its consumers: {command('explain', 'group', names=[group])}\n"
         f"Until they have caught up, keep all records if the disk has room: {' && '.join(keep)}",
     )

@@ -189,3 +189,28 @@ def test_the_console_the_metrics_a_restart_and_acls(tmp_path):
         with open_client(node.bootstrap) as client:
             wait_until(lambda: [each.group for each in ask_time_lags(client, 1)] == ["open"])
             assert ask_backlogs(client, 1) == []
+
+
+def test_a_group_without_an_offset_in_a_partition_that_gets_records_does_not_keep_up(cluster, run):
+    run("topic create young -p 2")
+    producer = Producer({"bootstrap.servers": cluster.bootstrap})
+    consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "young", "enable.auto.commit": False})
+
+    def read_progress():
+        lags = ask_time_lags(client, 1, "young") + ask_time_lags(client, 2, "young")
+        return [(each.partitions["young-0"].progress, each.total.progress) for each in lags]
+
+    def write_and_read_progress():
+        producer.produce("young", b"", partition=1)
+        assert producer.flush(DEADLINE_S) == 0
+        return read_progress()
+
+    with closing(consumer), open_client(cluster.bootstrap) as client:
+        consumer.subscribe(["young"])
+        wait_until(lambda: (consumer.poll(0), len(consumer.assignment()) == 2)[1])
+        consumer.commit(offsets=[TopicPartition("young", 0, 0)], asynchronous=False)
+        wait_until(lambda: read_progress() == [("keeping up", "keeping up")])
+        wait_until(lambda: write_and_read_progress() == [("keeping up", "unknown")])
+        _, end = consumer.get_watermark_offsets(TopicPartition("young", 1), DEADLINE_S)
+        consumer.commit(offsets=[TopicPartition("young", 1, end)], asynchronous=False)
+        wait_until(lambda: read_progress() == [("keeping up", "keeping up")])

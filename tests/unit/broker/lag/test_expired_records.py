@@ -2,11 +2,13 @@
 
 import pytest
 
+from admin.diagnosis.findings.refusals import describe_refusals
 from broker.lag.history import EndOffsetHistory
 from broker.lag.position import Position, Thresholds
+from protocol.extensions.refusals import Refusal, RefusalKey, RefusalKind
 
 
-def follow(committed, end, start, members=lambda t: True, last_record=None, is_watched=lambda t: True):
+def follow(committed, end, start, members=lambda t: True, last_record=None, is_watched=lambda t: True, field="offsets"):
     """Returns the minute and the size of each loss. The offsets after `last_record` have no records."""
     history = EndOffsetHistory()
     position = Position(history, committed(0), 0)
@@ -21,8 +23,8 @@ def follow(committed, end, start, members=lambda t: True, last_record=None, is_w
             is_readable = last_record is None or position.next_offset <= last_record
             position.record_search((position.next_offset if is_readable else history.end, is_readable), now_s)
         position.is_watched = is_watched(now_s)
-        if count := position.take_lost(900):
-            losses.append((now_s // 60, count))
+        if (loss := position.take_lost(900)).offsets:
+            losses.append((now_s // 60, getattr(loss, field)))
     return losses
 
 
@@ -81,7 +83,7 @@ def test_a_moving_group_loses_the_deleted_records_that_it_jumps_over(case):
         history.forget_before(max(committed(now_s), history.start))
         history.start = start(now_s)
         position.sample(committed(now_s), now_s, Thresholds(10, 900))
-        expired += position.take_lost(900)
+        expired += position.take_lost(900).offsets
     assert expired == expected
 
 
@@ -116,3 +118,20 @@ RESUMING = {
 def test_a_consumer_that_is_no_member_loses_records_although_it_resumes_within_its_limit(case):
     expected, committed, start, options = RESUMING[case]
     assert follow(committed, lambda t: t, start, **{"members": lambda t: False} | options) == expected
+
+
+CERTAINTY = {
+    "the members had left": (True, rises(0, 0), DELETED, lambda t: t < 30),
+    "a member may have them in memory": (False, rises(0, 0), DELETED, lambda t: True),
+    "the member left after the deletion": (False, rises(0, 0), DELETED, lambda t: t < 400),
+    "a consumer that is no member may have run": (False, rises(660, 3000), rises(300, 2000), lambda t: False),
+}
+
+
+@pytest.mark.parametrize("case", CERTAINTY)
+def test_a_loss_is_certain_only_if_no_consumer_can_have_fetched_the_records(case):
+    expected, committed, start, members = CERTAINTY[case]
+    ((_, is_certain),) = follow(committed, IMPORTED, start, members, field="is_certain")
+    key = RefusalKey(RefusalKind.EXPIRED, name="orders", group="billing", is_uncertain=not is_certain)
+    (finding,) = describe_refusals([Refusal(key, 5, 0, 0, True)], lambda *words, names: "")
+    assert f"billing {'has' if expected else 'may have'} lost up to 5 records" in finding.text

@@ -95,6 +95,17 @@ def test_rare_commits_that_leave_old_records_are_progress_for_a_member_that_had_
     assert "stuck" not in verdicts and "stuck" not in shown
 
 
+@pytest.mark.parametrize(("arriving", "expected"), [(1, ""), (4, "group-too-slow@35")])
+def test_a_member_is_too_slow_only_without_new_lows(arriving, expected):
+    """Every ten minutes, it commits much of one partition and a little of the others, whose lag grows. Lows count
+    from minute 15, when a record has waited for the limit, so the commit at minute 20 is one in both cases."""
+
+    def committed(number, t):
+        return t // 600 * (10 if number else 6000)
+
+    assert follow(committed, lambda number, t: 200_000 + arriving * t)[0] == expected
+
+
 REPORTED = {
     "it hangs during a replay": ("group-stuck@55", in_turn(until_s=2400), full, {}),
     "it recovers": ("group-stuck@15 ok@30", in_turn(1800), full, {}),

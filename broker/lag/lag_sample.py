@@ -1,0 +1,33 @@
+"""The lag of a whole group at its last sample, for the time series. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import NamedTuple
+
+from broker.lag.position import Position
+
+
+class LagSample(NamedTuple):
+    lag: int
+    waited_s: float
+    is_lag_lower_bound: bool
+    is_wait_lower_bound: bool
+
+
+def sum_positions(positions: Collection[Position], now_s: float) -> LagSample:
+    """Without a commit, the records since the group came are the least that it has to read. As in `summarize`, topics
+    that the members no longer read have no wait."""
+    has_members = any(each.has_members for each in positions)
+    lag, waited_s, is_lag_unknown, is_wait_unknown = 0, 0.0, False, False
+    for each in positions:
+        end = each.history.end
+        is_unknown = end is None or (not each.has_commit and each.committed > 0)
+        is_lag_unknown |= is_unknown
+        if end is None or (each.idle_inputs is not None and each.committed >= end):
+            continue
+        lag += max(0, ((each.history.unstable or each.history).end or end) - each.committed)
+        if each.has_members == has_members and (waited := each.measure_wait(now_s)) is not None:
+            waited_s = max(waited_s, waited.seconds)
+            is_wait_unknown |= waited.is_lower_bound
+    return LagSample(lag, waited_s, is_lag_unknown, is_lag_unknown or is_wait_unknown)
