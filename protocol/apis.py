@@ -113,6 +113,8 @@ BARNABAS_BACKUP: Final = 32000
 """The one private API (extensions/backup_api.py). Its key is far from Kafka's."""
 PRIVATE_CLIENT_ID: Final = "__barnabas_private"
 """Brokers advertise the private API to this client id, with or without a backup. Release 0.5 and Kafka do not."""
+SERIES_CLIENT_ID: Final = "barnabas-series"
+"""Brokers with time series advertise the private API to this client id. Release 0.6 would report a denial."""
 NODE_SOFTWARE: Final = "barnabas-node"
 """Controllers advertise the private API to clients of this name."""
 BACKUP_CLIENT_ID: Final = "__barnabas_backup"

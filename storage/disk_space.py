@@ -38,6 +38,7 @@ class DiskSpace:
         "_refused_bytes",
         "_setting",
         "allowance",
+        "free_bytes",
         "is_full",
         "is_low",
         "path",
@@ -49,6 +50,8 @@ class DiskSpace:
         self.path = path
         self.allowance = 0 if reserved_bytes else _UNCHECKED_BYTES
         """How many bytes may be appended before `claim` is due."""
+        self.free_bytes: int | None = None
+        """As last measured."""
         self.is_full = False
         self.is_low = False
         """Whether the disk is full, or so nearly that the next batch may be refused. Deletions then do not wait."""
@@ -69,6 +72,7 @@ class DiskSpace:
         if self._setting == AUTOMATIC:
             self.reserved_bytes = min(total // 16, AUTOMATIC_BYTES_MAX)
         # Some network file systems report no size at all.
+        self.free_bytes = free if total > 0 else None
         self.is_full = self.is_enabled and total > 0 and free < self.reserved_bytes + self._refused_bytes
         self.is_low = self.is_full or (total > 0 and free < 3 * self.reserved_bytes)
         if self.is_full:

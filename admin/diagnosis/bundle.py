@@ -24,6 +24,7 @@ from admin.diagnosis.collector import SnapshotCollector
 from admin.diagnosis.findings import findings
 from admin.diagnosis.node_pages import NodePage, get
 from admin.diagnosis.redaction import Redactor
+from admin.diagnosis.series_csv import format_csv
 from admin.diagnosis.snapshot import Broker, Outcome
 from admin.diagnosis.unstable_groups import states_of
 from client.addresses import Address
@@ -32,6 +33,7 @@ from client.client import Client
 from client.configs import BROKER, DEFAULT, TOPIC, Resource, describe_configs
 from client.errors import ClientError, name_of
 from client.log_dirs import describe_log_dirs
+from client.series import ask_series, with_series_access
 from client.settings import Settings
 from client.transactions import list_transactions
 from common.quantities import pluralize
@@ -40,6 +42,7 @@ from config.definition import ConfigError
 from config.property_file import read_properties
 from config.text_file import decode_text
 from protocol.apis import APIS
+from protocol.extensions.series_call import MINUTES, POINTS_KEPT, QUARTERS, ReadSeries
 
 TOPICS_AT_ONCE: Final = 500
 GROUPS_MAX: Final = 500
@@ -126,6 +129,9 @@ def fill_bundle(
     if answering and snapshot.brokers:
         with Client(answering, settings) as client:
             _add_cluster(bundle, client, collector)
+        with Client(answering, with_series_access(settings)) as client:
+            for broker in reachable(snapshot):
+                _add_series(bundle, client, broker)
     for page in collector.node_pages:
         _add_page(bundle, page)
     for path in logs:
@@ -161,6 +167,19 @@ def _add_broker(bundle: Bundle, client: Client, broker: Broker) -> None:
     bundle.add_part(f"{name}/versions.json", lambda: _versions(client, address), "the APIs it serves")
     bundle.add_part(f"{name}/settings.json", lambda: _settings(bundle, client, broker.id), "its settings")
     bundle.add_part(f"{name}/log-dirs.json", lambda: _log_dirs(client, broker.id), "its log directories and replicas")
+
+
+def _add_series(bundle: Bundle, client: Client, broker: Broker) -> None:
+    for span, resolution in (("day", MINUTES), ("week", QUARTERS)):
+        name = f"brokers/{broker.id}/series-{span}.csv"
+        call = ReadSeries(
+            resolution=resolution, count=POINTS_KEPT[resolution], with_topics=True, with_groups=True, with_node=True
+        )
+        try:
+            if (reply := ask_series(client, Address(broker.host, broker.port), call)) is not None:
+                bundle.add_text(name, format_csv(reply), f"its time series of the last {span}")
+        except ClientError as error:
+            bundle.missing.append(f"{name}: {error}")
 
 
 def _versions(client: Client, address: Address) -> dict[str, Any]:

@@ -323,8 +323,8 @@ TABLE: Final = (
     Api(apis.UNREGISTER_CONTROLLER, at_both(LEFT_TO_CONTROLLER, _ALTER), on_broker=FORWARDED, on_controller=CONTROL),
 )
 
-BACKUP_API: Final = Api(apis.BARNABAS_BACKUP, at_both(_ACT, _ACT), on_controller="exchange_generations")
-"""The private API is not in the table: ordinary clients are not told of it."""
+BACKUP_API: Final = Api(apis.BARNABAS_BACKUP, at_both(NOTHING, _ACT), on_controller="exchange_generations")
+"""The private API is not in the table: ordinary clients are not told of it. A broker authorizes each call."""
 
 
 def served_on(kind: ListenerKind) -> dict[int, Api]:

@@ -7,12 +7,13 @@ elsewhere. Counterpart: BrokerTopicMetrics, RequestMetrics.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections import defaultdict
+from collections import defaultdict, deque
 from dataclasses import dataclass, field
 from typing import Final
 
 from storage.validation import InvalidRecords
 
+FORGOTTEN_MAX: Final = 1000
 _SHORTEST_S: Final = 10e-6
 _GROWTH: Final = 1.2
 BOUNDS_S: Final = tuple(_SHORTEST_S * _GROWTH**power for power in range(88))
@@ -140,6 +141,7 @@ class TopicsStats:
     def __init__(self) -> None:
         self.by_name: dict[str, TopicStats] = {}
         self._gone = TopicStats()
+        self._forgotten: deque[tuple[str, TopicStats]] = deque(maxlen=FORGOTTEN_MAX)
 
     def of(self, topic: str) -> TopicStats:
         """Returns the statistics of the topic, creating them if needed."""
@@ -153,6 +155,13 @@ class TopicsStats:
         stats = self.by_name.pop(topic, None)
         if stats is not None:
             self._gone.add(stats)
+            self._forgotten.append((topic, stats))
+
+    def take_forgotten(self) -> list[tuple[str, TopicStats]]:
+        """Returns the last topics that were dropped since the previous call, with their final counts."""
+        forgotten = list(self._forgotten)
+        self._forgotten.clear()
+        return forgotten
 
     def total(self) -> TopicStats:
         total = TopicStats()

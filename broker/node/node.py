@@ -51,6 +51,7 @@ from broker.node.node_listeners import NodeListeners, server_limits
 from broker.node.node_logs import NodeLogs, is_disk_failure
 from broker.node.node_security import NodeSecurity
 from broker.node.quorum_member import QuorumMember
+from broker.node.series_wiring import start_series
 from broker.node.status_sources import broker_sources, controller_sources
 from broker.node.wait_reporter import A_LEADER, WaitReporter
 from broker.repair.single_replicas import accept_lost_ends, find_lost_ends, select_acceptable
@@ -173,6 +174,7 @@ class Node:
             raise
 
     async def _start(self) -> None:
+        self._plain_environment = self._environment
         self._logs = NodeLogs(self._config, self._environment)
         self.directories, self._environment = self._logs.directories, self._logs.environment
         self._down.push_async_callback(self._close_logs)
@@ -340,6 +342,7 @@ class Node:
         self.health.start()
         await self.listeners.open_of_broker(self.broker.server)
         await self._unless_failed(self.broker.lifecycle.wait_until_unfenced())
+        self._start_series()
         self._down.push_async_callback(self._hand_over)
         # The controller's response may arrive before its record does.
         await self._unless_failed(self._until_loaded(lambda: self.quorum.cache.is_alive(self._config.node_id)))
@@ -512,6 +515,12 @@ class Node:
         jobs = PeriodicJobs()
         jobs.start("saturation", saturation.INTERVAL_S, self.saturation.sample)
         self._down.push_async_callback(jobs.stop)
+
+    def _start_series(self) -> None:
+        if self._config.barnabas_series_interval_ms > 0:
+            spaces = self._logs.spaces
+            recorder = start_series(self.broker, self._plain_environment, spaces, lambda: not self._why_not_ready())
+            self._down.callback(recorder.stop)
 
     def forecast(self) -> ForecastStatus:
         return ForecastStatus(self.security.find_expiries(), self._disk_monitor.predict_full_in_s())

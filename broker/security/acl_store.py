@@ -43,11 +43,11 @@ class Patterns:
 
     The results equal those of `AclStore.verdict`, but do not name the deciding ACL."""
 
-    __slots__ = ("_all", "_names", "_prefixes")
+    __slots__ = ("_names", "_prefixes", "matches_all")
 
     def __init__(self, names: Set[str], prefixes: Iterable[str]) -> None:
         self._names = names
-        self._all = WILDCARD in self._names
+        self.matches_all = WILDCARD in self._names
         # Drop prefixes that extend another prefix. Then at most one can match a name: the last that does not sort after
         # it. If all sort after the name, the comparison simply fails.
         self._prefixes: list[str] = []
@@ -60,7 +60,7 @@ class Patterns:
 
     def others(self, names: Set[str]) -> Set[str]:
         """Returns the names that do not match."""
-        if self._all:
+        if self.matches_all:
             return frozenset()
         left, prefixes = names - self._names, self._prefixes
         if not prefixes:
@@ -262,6 +262,13 @@ class AclStore:
             # Names without ACLs are allowed.
             refused = refused - Patterns(kind.literal.keys(), kind.prefixed).others(refused)
         return refused
+
+    def allows_all(self, principal: str, host: str, operation: Operation, resource_type: int) -> bool:
+        """Whether an ACL for the wildcard allows the operation, and none denies it for any name."""
+        kind, hosts = self._kinds.get(resource_type, _ResourceAcls()), self._hosts(host)
+        acls = [acl for each in (principal, EVERYONE) for acl in kind.by_principal.get(each, ()) if acl.host in hosts]
+        allowed = patterns_of(acls, _ALLOWED_BY.get(operation) or (operation, Operation.ALL), Permission.ALLOW)
+        return allowed.matches_all and not patterns_of(acls, (operation, Operation.ALL), Permission.DENY)
 
     def allows_some(self, principal: str, host: str, operation: Operation, resource_type: int) -> bool:
         """Whether ACLs allow the operation on at least one possible name.

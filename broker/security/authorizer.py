@@ -177,6 +177,13 @@ class Authorizer:
             origin.principal, java_address(origin.client_host), operation, resource
         )
 
+    def allows_all(self, origin: Origin, operation: Operation, resource: ResourceType) -> bool:
+        """Whether the sender is authorized for every possible resource of the type. Nothing is logged or counted."""
+        if origin.is_own or origin.principal in self._super_users:
+            return True
+        self._check_loaded()
+        return self._acls.allows_all(origin.principal, java_address(origin.client_host), operation, resource)
+
     def operations(self, origin: Origin, resource: ResourceType, name: str) -> int:
         """Returns the sender's authorized operations on a resource: bit n stands for operation n."""
         if origin.is_own or origin.principal in self._super_users:

@@ -47,7 +47,8 @@ def handle(request: ApiVersionsRequest, context: AnyContext) -> HandlerResult:
     levels, epoch = node.metadata.finalized_features()
     if isinstance(node, NodeServices):
         is_for_backup = node.backup is not None and context.client_id == apis.BACKUP_CLIENT_ID
-        has_private_api = is_for_backup or context.client_id == apis.PRIVATE_CLIENT_ID
+        is_for_series = node.config.barnabas_series_interval_ms > 0 and context.client_id == apis.SERIES_CLIENT_ID
+        has_private_api = is_for_backup or is_for_series or context.client_id == apis.PRIVATE_CLIENT_ID
     else:
         has_private_api = request.client_software_name == apis.NODE_SOFTWARE
     served = (*node.apis, BACKUP_API.advertised) if has_private_api else node.apis

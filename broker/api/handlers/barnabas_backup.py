@@ -1,4 +1,7 @@
-"""BarnabasBackup (the private API) on a broker's listener: passes each call to the component that its tag names."""
+"""BarnabasBackup (the private API) on a broker's listener: passes each call to the component that its tag names.
+
+Every call needs ClusterAction, except for the one that reads time series.
+"""
 
 from __future__ import annotations
 
@@ -6,8 +9,12 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from broker.api.handlers.context import NodeServices, RequestContext
+from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse, read_call_tag
+
+CLIENT_CALL_BYTES_MAX: Final = 1 << 16
+"""A longer call is not parsed before it is authorized."""
 
 _Handler = Callable[[NodeServices, bytes], Awaitable[bytes]]
 
@@ -19,6 +26,11 @@ _HANDLERS: Final[dict[str, _Handler]] = {
 
 
 async def handle(request: BarnabasBackupRequest, context: RequestContext) -> BarnabasBackupResponse:
+    if len(request.call) <= CLIENT_CALL_BYTES_MAX and read_call_tag(request.call) == "ReadSeries":
+        from broker.api.handlers.read_series import handle_call  # only needed with a console
+
+        return BarnabasBackupResponse(reply=await handle_call(request.call, context))
+    context.require(Operation.CLUSTER_ACTION, ResourceType.CLUSTER)
     handler = _HANDLERS.get(read_call_tag(request.call), _call_backup)
     return BarnabasBackupResponse(reply=await handler(context.node, request.call))
 

@@ -1,0 +1,164 @@
+"""Combines the time series of the brokers into those of the cluster. Pure.
+
+A value that may lack a part is marked as partial. If it is zero, it says nothing, and is unknown.
+"""
+
+from __future__ import annotations
+
+import math
+from array import array
+from collections.abc import Callable, Mapping
+from functools import cached_property
+from statistics import median_high
+from typing import NamedTuple, TypeAlias
+
+from protocol.extensions.series_call import NodeValues, ReadSeries, SeriesPoint, SeriesReply, TopicValues
+
+
+class Value(NamedTuple):
+    number: float
+    is_partial: bool = False
+    missing_brokers: tuple[int, ...] = ()
+    """The brokers that have no data for some of the time."""
+
+
+Series: TypeAlias = list[Value | None]
+
+
+class _Step(NamedTuple):
+    points: dict[int, SeriesPoint]
+    missing_brokers: tuple[int, ...]
+
+
+class _Lags(NamedTuple):
+    totals: Series
+    peaks: dict[str, float]
+
+
+class ClusterSeries:
+    def __init__(self, call: ReadSeries, replies: Mapping[int, SeriesReply]) -> None:
+        """Needs at least one reply. The brokers' clocks say where the series end."""
+        self._is_total = call.name is None
+        self.step_ms = max(each.step_ms for each in replies.values())
+        self.replies = {broker: each for broker, each in sorted(replies.items()) if each.step_ms == self.step_ms}
+        usual = median_high(each.newest for each in self.replies.values())
+        self.skewed_brokers = [broker for broker, each in self.replies.items() if abs(each.newest - usual) > 1]
+        # One broker may be about to take the sample that another has just taken.
+        end = 1 + min(each.newest for each in self.replies.values() if each.newest >= usual - 1)
+        self.times_ms = range((end - call.count) * self.step_ms, end * self.step_ms, self.step_ms)
+        """The start of each point."""
+        points: dict[int, dict[int, SeriesPoint]] = {number: {} for number in range(end - call.count, end)}
+        for broker, reply in self.replies.items():
+            for point in reply.points:
+                if point.number in points:
+                    points[point.number][broker] = point
+        self._steps = [_Step(each, _find_missing(each)) for each in points.values()]
+
+    def list_starts(self) -> list[tuple[int, int]]:
+        """Returns times and brokers."""
+        starts = [(at_ms, broker) for broker, reply in self.replies.items() for at_ms in reply.starts_ms]
+        return sorted(each for each in starts if self.times_ms.start <= each[0] < self.times_ms.stop + self.step_ms)
+
+    # Topics.
+
+    def sum_rates(self, read: Callable[[TopicValues], float]) -> Series:
+        """Returns a counter per second."""
+        return [self._sum_topics(step, lambda at, values: read(values) / at.duration_s) for step in self._steps]
+
+    def sum_sizes(self) -> Series:
+        series = []
+        for points, missing in self._steps:
+            measured = {broker: each for broker, each in points.items() if each.has_sizes}
+            step = _Step(measured, tuple(sorted({*missing, *points} - measured.keys())))
+            series.append(self._sum_topics(step, lambda _, values: values.size_bytes))
+        return series
+
+    def _sum_topics(self, step: _Step, read: Callable[[SeriesPoint, TopicValues], float]) -> Value | None:
+        numbers = [read(each, each.topics) for each in step.points.values() if each.topics]
+        if not (numbers or (step.points and self._is_total)):
+            return None
+        return _make_value(sum(numbers), any(each.lacks_topics for each in step.points.values()), step.missing_brokers)
+
+    # Groups.
+
+    def sum_lags(self) -> Series:
+        return self._lags.totals
+
+    def find_peak_lags(self) -> Mapping[str, float]:
+        return self._lags.peaks
+
+    def find_longest_waits(self) -> Series:
+        series = []
+        for step in self._steps:
+            found = [each.groups for each in step.points.values() if each.groups]
+            waited_s = max((each.waited_s for each in found), default=0)
+            series.append(self._make_group_value(step, waited_s, any(each.is_wait_lower_bound for each in found)))
+        return series
+
+    def list_exact_lags(self) -> dict[str, list[tuple[float, float]]]:
+        """Returns each group's lags with their times in seconds, without zeros and lower bounds."""
+        found: dict[str, list[tuple[float, float]]] = {}
+        for at_ms, step in zip(self.times_ms, self._steps, strict=True):
+            lags = self._merge_lags(step)
+            for broker, point in step.points.items():
+                for index in array("H", point.groups.lower_bounds if point.groups else b""):
+                    lags.pop(self.replies[broker].groups[index], None)
+            for name, lag in lags.items():
+                found.setdefault(name, []).append(((at_ms + self.step_ms) / 1000, lag))
+        return found
+
+    @cached_property
+    def _lags(self) -> _Lags:
+        found = _Lags([], {})
+        for step in self._steps:
+            lags = self._merge_lags(step)
+            found.peaks.update({name: lag for name, lag in lags.items() if lag > found.peaks.get(name, 0)})
+            parts = [each.groups for each in step.points.values() if each.groups]
+            total = sum(lags.values()) + sum(each.other_lag for each in parts)
+            found.totals.append(self._make_group_value(step, total, any(each.is_lag_lower_bound for each in parts)))
+        return found
+
+    def _merge_lags(self, step: _Step) -> dict[str, float]:
+        """A group that has moved counts once."""
+        merged: dict[str, float] = {}
+        for broker, point in step.points.items():
+            if point.groups is not None:
+                names = map(self.replies[broker].groups.__getitem__, array("H", point.groups.indexes))
+                lags = dict(zip(names, array("f", point.groups.lags), strict=True))
+                merged |= lags | {name: max(lags[name], merged[name]) for name in lags.keys() & merged.keys()}
+        return merged
+
+    def _make_group_value(self, step: _Step, number: float, is_lower_bound: bool) -> Value | None:
+        points = step.points.values()
+        if not self._is_total:  # One group needs only its coordinator.
+            return _make_value(number, is_lower_bound) if any(each.groups for each in points) else None
+        is_partial = is_lower_bound or any(each.lacks_groups for each in points)
+        return _make_value(number, is_partial, step.missing_brokers) if points else None
+
+    # Nodes.
+
+    def read_node(self, broker: int, read: Callable[[NodeValues], float | None], *, is_rate: bool = False) -> Series:
+        series: Series = []
+        for step in self._steps:
+            point = step.points.get(broker)
+            number = read(point.node) if point and point.node else None
+            if point is None or number is None:
+                series.append(None)
+                continue
+            value = _make_value(number / point.duration_s, not point.is_complete) if is_rate else Value(number)
+            series.append(value and value._replace(missing_brokers=step.missing_brokers))
+        return series
+
+    def find_registered_brokers(self) -> set[int]:
+        """Returns those of the newest points, whether or not they run."""
+        return {broker for each in self.replies.values() if each.points for broker in each.points[-1].brokers}
+
+
+def _find_missing(points: Mapping[int, SeriesPoint]) -> tuple[int, ...]:
+    expected = set(points).union(*(each.brokers for each in points.values()))
+    return tuple(sorted(each for each in expected if each not in points or not points[each].is_complete))
+
+
+def _make_value(number: float, is_partial: bool, missing_brokers: tuple[int, ...] = ()) -> Value | None:
+    is_partial |= bool(missing_brokers)
+    return None if math.isnan(number) or (is_partial and not number) else Value(number, is_partial, missing_brokers)

@@ -1,0 +1,36 @@
+"""The call `ReadSeries` of the private API. Each topic and group needs Describe, as does the cluster for the node."""
+
+from __future__ import annotations
+
+from functools import cache
+
+import msgspec
+
+from broker.api.handlers.context import RequestContext
+from broker.environment.time_slicing import compute_in_slices
+from broker.series.query import read_series
+from protocol.acls import Operation, ResourceType
+from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.serialization import to_msgpack
+from protocol.extensions.series_call import POINTS_KEPT, ReadSeries
+
+
+async def handle_call(data: bytes, context: RequestContext) -> bytes:
+    node = context.node
+    if node.series is None:
+        raise ApiError(ErrorCode.BROKER_NOT_AVAILABLE)
+    try:
+        call = msgspec.msgpack.decode(data, type=ReadSeries)
+    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+        raise ApiError(ErrorCode.INVALID_REQUEST, str(error)) from None
+    if call.resolution not in POINTS_KEPT:
+        raise ApiError(ErrorCode.INVALID_REQUEST, f"there are no series with the resolution {call.resolution}")
+
+    @cache
+    def may_describe(resource: ResourceType, name: str | None) -> bool:
+        if name is not None:
+            return context.authorize(Operation.DESCRIBE, resource, name, log=False)
+        return node.authorizer is None or node.authorizer.allows_all(context.origin, Operation.DESCRIBE, resource)
+
+    steps = read_series(node.series, call, may_describe, node.clock.wall_ms())
+    return to_msgpack(await compute_in_slices(steps, node.clock))

@@ -1,0 +1,59 @@
+"""Connects the time series to the node's counters and to its disk."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+from typing import Final
+
+from broker.environment.environment import Environment, process_cpu_s, resident_bytes
+from broker.node.broker_role import BrokerRole
+from broker.series.history import SeriesHistory
+from broker.series.persister import SeriesPersister
+from broker.series.recorder import SeriesRecorder
+from broker.series.sampler import SeriesSampler
+from broker.series.series_file import SeriesFile
+from protocol.apis import API_VERSIONS
+from protocol.errors import ErrorCode
+from protocol.extensions.files import TIME_SERIES
+from protocol.extensions.series_call import NodeValues
+from storage.disk_space import DiskSpace
+
+_ROUTINE_CODES: Final = frozenset(
+    {ErrorCode.NONE, ErrorCode.MEMBER_ID_REQUIRED, ErrorCode.REBALANCE_IN_PROGRESS, ErrorCode.CONCURRENT_TRANSACTIONS}
+)
+"""These are steps of the protocol, as is the refusal of a version of ApiVersions."""
+
+
+def start_series(
+    broker: BrokerRole, environment: Environment, spaces: Mapping[str, DiskSpace], is_ready: Callable[[], bool]
+) -> SeriesRecorder:
+    """The files of `environment` must neither use the disk's reserve nor count as evidence of a slow disk."""
+    services = broker.services
+    config = services.config
+    history = services.series = SeriesHistory(config.barnabas_series_interval_ms)
+    sampler = SeriesSampler(
+        config.node_id,
+        broker.replicas,
+        broker.lag,
+        lambda: services.metadata.image,
+        lambda: _read_node(broker, spaces.values()),
+        is_ready,
+    )
+    persister = None
+    if environment.new_detached_executor is not None:
+        space, owner = spaces[config.metadata_log_dir], f"{services.cluster_id} {config.node_id}"
+        file = SeriesFile(environment.files, f"{space.path}/{TIME_SERIES}", owner, history.interval_ms)
+        persister = SeriesPersister(history, file, environment.new_detached_executor(), lambda: not space.is_low)
+    return SeriesRecorder(history, sampler, persister, environment.clock)
+
+
+def _read_node(broker: BrokerRole, spaces: Collection[DiskSpace]) -> NodeValues:
+    errors = [served.stats.errors for key, served in broker.dispatcher.served.items() if key != API_VERSIONS]
+    return NodeValues(
+        cpu_s=process_cpu_s(),
+        failed_requests=sum(count for each in errors for code, count in each.items() if code not in _ROUTINE_CODES),
+        memory_bytes=resident_bytes() or None,
+        free_disk_bytes=min((each.free_bytes for each in spaces if each.free_bytes is not None), default=None),
+        connections=len(list(broker.server.connections)),
+        replicas_out_of_sync=None,
+    )

@@ -1,0 +1,130 @@
+"""A frame holds all values of one minute, or of one quarter of an hour. Pure.
+
+Frames are immutable, so a thread can write them and a query can read them while new ones arrive.
+"""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from hashlib import blake2b
+from itertools import chain
+from operator import add
+from typing import Final, NamedTuple, TypeAlias
+
+import msgspec
+
+from protocol.extensions.series_call import GROUPS_MAX, TOPICS_MAX, NodeValues
+
+Row: TypeAlias = Sequence[float]
+"""The fields of `TopicValues` or of `LagSample`."""
+COLUMNS: Final = 4
+EMPTY_ROW: Final = (0.0,) * COLUMNS
+OTHERS: Final = 0
+"""The id of the row that sums the topics or groups beyond the limit."""
+
+
+def hash_name(name: str) -> int:
+    """Returns a row's id. Frames have no names, so that long and short-lived ones do not make them larger."""
+    return int.from_bytes(blake2b(name.encode(errors="surrogatepass"), digest_size=8).digest())
+
+
+class Table(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    packed_ids: bytes
+    packed_values: bytes
+
+    @classmethod
+    def pack(cls, rows: Mapping[int, Row]) -> Table:
+        ids = sorted(rows)
+        return cls(array("Q", ids).tobytes(), array("f", chain.from_iterable(rows[each] for each in ids)).tobytes())
+
+    def read_columns(self) -> list[Sequence[float]]:
+        values = array("f", self.packed_values)
+        return [values[column::COLUMNS] for column in range(COLUMNS)]
+
+    def read_ids(self) -> Sequence[int]:
+        return array("Q", self.packed_ids)
+
+    def unpack(self) -> dict[int, Row]:
+        return dict(zip(self.read_ids(), zip(*self.read_columns(), strict=True), strict=True))
+
+    def share_ids(self, other: Table) -> Table:
+        """The rows rarely change, and their ids would take a third of the memory."""
+        return Table(other.packed_ids, self.packed_values) if other.packed_ids == self.packed_ids else self
+
+
+class Frame(msgspec.Struct, frozen=True, kw_only=True, array_like=True, gc=False, tag=1):
+    resolution: int
+    number: int
+    counted_s: float
+    """The time that its counters cover, on the monotonic clock."""
+    sizes_minute: int | None
+    """The minute at whose end the sizes were measured."""
+    brokers: tuple[int, ...]
+    topics: Table
+    groups: Table
+    lacks_groups: bool
+    """Whether groups have moved to or from this broker, or were not sampled."""
+    node: NodeValues
+
+
+class TableRules(NamedTuple):
+    rows_max: int
+    add: Callable[[Row, Row], Row]
+    """Combines two rows of the same time."""
+    append: Callable[[Row, Row], Row]
+    """Combines an earlier and a later row of the same name."""
+
+
+TOPIC_RULES: Final = TableRules(
+    TOPICS_MAX,
+    add=lambda one, other: tuple(map(add, one, other)),
+    append=lambda earlier, later: (*map(add, earlier[:-1], later), later[-1]),
+)
+GROUP_RULES: Final = TableRules(
+    GROUPS_MAX,
+    add=lambda one, other: (one[0] + other[0], *map(max, one[1:], other[1:])),
+    append=lambda earlier, later: tuple(map(max, earlier, later)),
+)
+
+
+def merge_frames(earlier: Frame, later: Frame) -> Frame:
+    """Sums the counters, and keeps the last size and the worst of the other samples."""
+    return msgspec.structs.replace(
+        later,
+        counted_s=earlier.counted_s + later.counted_s,
+        brokers=tuple(sorted({*earlier.brokers, *later.brokers})),
+        topics=_merge_tables(earlier.topics, later.topics, TOPIC_RULES),
+        groups=_merge_tables(earlier.groups, later.groups, GROUP_RULES),
+        lacks_groups=earlier.lacks_groups or later.lacks_groups,
+        node=_merge_nodes(earlier.node, later.node),
+    )
+
+
+def _merge_tables(earlier: Table, later: Table, rules: TableRules) -> Table:
+    old, new = earlier.unpack(), later.unpack()
+    # A row that was among the others for a part of the time would look complete.
+    own = [
+        each
+        for each in new | old
+        if each != OTHERS and (each in old or OTHERS not in old) and (each in new or OTHERS not in new)
+    ]
+    kept = {OTHERS, *own[: rules.rows_max]}
+    for rows in (old, new):
+        for each in rows.keys() - kept:
+            rows[OTHERS] = rules.add(rows.get(OTHERS, EMPTY_ROW), rows.pop(each))
+    return Table.pack({each: rules.append(old.get(each, EMPTY_ROW), new.get(each, EMPTY_ROW)) for each in new | old})
+
+
+def _merge_nodes(earlier: NodeValues, later: NodeValues) -> NodeValues:
+    def choose(worst: Callable[[Iterable[int]], int], one: int | None, other: int | None) -> int | None:
+        return other if one is None else one if other is None else worst((one, other))
+
+    return NodeValues(
+        earlier.cpu_s + later.cpu_s,
+        earlier.failed_requests + later.failed_requests,
+        choose(max, earlier.memory_bytes, later.memory_bytes),
+        choose(min, earlier.free_disk_bytes, later.free_disk_bytes),
+        choose(max, earlier.connections, later.connections),
+        choose(max, earlier.replicas_out_of_sync, later.replicas_out_of_sync),
+    )

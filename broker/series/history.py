@@ -1,0 +1,92 @@
+"""The frames of a broker in ring buffers, with the names of their rows and the times of its starts. Pure.
+
+A frame's place follows from its time. So a wrong clock overwrites only as much as it records, and a minute that occurs
+twice has the counts of both.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from itertools import chain
+from typing import Final, TypeAlias
+
+import msgspec
+from msgspec.structs import replace
+
+from broker.series.frames import Frame, merge_frames
+from protocol.extensions.series_call import GROUPS_MAX, POINTS_KEPT, TOPICS_MAX
+
+STARTS_MAX: Final = 200
+NAMES_PER_ROW: Final = 2
+"""The spare names are for deleted topics and groups. A row without a name counts among the others."""
+TOPICS_PER_GROUP_MAX: Final = 64
+TIMING_TOLERANCE: Final = 0.1
+"""A sample may be early or late by this share of the interval."""
+
+Names: TypeAlias = Mapping[str, frozenset[str] | None]
+"""Each name with the further topics that a reader of its row must be allowed to describe. None means all topics."""
+
+
+class Catalog(msgspec.Struct, frozen=True, array_like=True, tag=2):
+    topics: Names = {}
+    groups: Names = {}
+    starts_ms: tuple[int, ...] = ()
+
+    def merge(self, later: Catalog) -> Catalog:
+        return Catalog(
+            _merge_names(self.topics, later.topics, NAMES_PER_ROW * TOPICS_MAX),
+            _merge_names(self.groups, later.groups, NAMES_PER_ROW * GROUPS_MAX),
+            (self.starts_ms + later.starts_ms)[-STARTS_MAX:],
+        )
+
+
+def _merge_names(earlier: Names, later: Names, limit: int) -> Names:
+    """Keeps the most recently used ones."""
+    merged = dict(earlier)
+    for name, topics in later.items():
+        known = merged.pop(name, topics)
+        if known is not None and topics is not None and not topics <= known:
+            known |= topics
+        merged[name] = None if topics is None or len(known or ()) > TOPICS_PER_GROUP_MAX else known
+    return dict(list(merged.items())[-limit:])
+
+
+class SeriesHistory:
+    def __init__(self, interval_ms: int) -> None:
+        self.interval_ms = interval_ms
+        """The length of a "minute", which only tests change."""
+        self.catalog = Catalog()
+        self.open_minute = 0
+        """The minute that the next sample will end."""
+        self.is_loading = False
+        self._rings: dict[int, dict[int, Frame]] = {each: {} for each in POINTS_KEPT}
+
+    def __iter__(self) -> Iterator[Frame]:
+        return chain.from_iterable(each.values() for each in self._rings.values())
+
+    def find(self, resolution: int, number: int) -> Frame | None:
+        frame = self._rings[resolution].get(number % POINTS_KEPT[resolution])
+        return frame if frame is not None and frame.number == number else None
+
+    def put(self, frame: Frame) -> Frame:
+        """Replaces the frame in its place, and returns the stored one."""
+        if (before := self.find(frame.resolution, frame.number - 1)) is not None:
+            topics, groups = frame.topics.share_ids(before.topics), frame.groups.share_ids(before.groups)
+            frame = replace(frame, topics=topics, groups=groups)
+        self._rings[frame.resolution][frame.number % POINTS_KEPT[frame.resolution]] = frame
+        return frame
+
+    def add_sample(self, sample: Frame) -> list[Frame]:
+        """Takes a minute or a part of one. Returns the frames that have changed."""
+        return [self._merge(replace(sample, resolution=each, number=sample.number // each)) for each in POINTS_KEPT]
+
+    def prepend(self, earlier: SeriesHistory) -> None:
+        """Takes over the history from before the start."""
+        recent, self._rings = list(self), earlier._rings
+        self.catalog = earlier.catalog.merge(self.catalog)
+        for frame in recent:
+            self._merge(frame)
+
+    def _merge(self, frame: Frame) -> Frame:
+        known = self.find(frame.resolution, frame.number)
+        return self.put(frame if known is None else merge_frames(known, frame))

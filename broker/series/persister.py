@@ -1,0 +1,66 @@
+"""Loads and saves the time series on a thread for which nothing waits, not even the node's stop."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Iterable
+
+from broker.environment.environment import Executor
+from broker.series.frames import Frame
+from broker.series.history import Catalog, SeriesHistory
+from broker.series.series_file import Entry, SeriesFile
+from protocol.extensions.series_call import POINTS_KEPT
+
+logger = logging.getLogger(__name__)
+
+
+class SeriesPersister:
+    def __init__(
+        self, history: SeriesHistory, file: SeriesFile, executor: Executor, has_room: Callable[[], bool]
+    ) -> None:
+        """`executor` has one thread. Without room, changes stay in memory, and leave the space to records."""
+        self._history = history
+        self._file = file
+        self._executor = executor
+        self._has_room = has_room
+        self._unsaved: dict[tuple[int, int], Frame] = {}
+        """By their place in the history, which limits their number."""
+        self._saved_catalog: Catalog | None = None
+        self._is_writing = False
+        self._is_closed = False
+        self._has_failed = False
+        history.is_loading = True
+
+    def load(self) -> None:
+        self._executor.run(self._file.read).add_done_callback(self._on_loaded)
+
+    def _on_loaded(self, future: asyncio.Future[tuple[SeriesHistory, str | None]]) -> None:
+        self._history.is_loading = False
+        earlier, problem = future.result()
+        if problem is not None:
+            logger.info("the console's charts may have a gap, because %s is unreadable: %s", self._file.path, problem)
+        self._history.prepend(earlier)
+        merged = [self._history.find(each.resolution, each.number) for each in self._unsaved.values()]
+        self.save(filter(None, merged))
+
+    def save(self, frames: Iterable[Frame], *, is_last: bool = False) -> None:
+        self._unsaved |= {(each.resolution, each.number % POINTS_KEPT[each.resolution]): each for each in frames}
+        is_busy = self._history.is_loading or (self._is_writing and not is_last)
+        if not (is_busy or self._is_closed) and self._has_room():
+            self._write()
+        self._is_closed |= is_last
+
+    def _write(self) -> None:
+        catalog = self._history.catalog
+        changed: list[Entry] = [] if catalog == self._saved_catalog else [catalog]
+        changed += self._unsaved.values()
+        self._saved_catalog, self._unsaved, self._is_writing = catalog, {}, True
+        self._executor.run(self._file.write, changed, [catalog, *self._history]).add_done_callback(self._on_written)
+
+    def _on_written(self, future: asyncio.Future[None]) -> None:
+        self._is_writing = False
+        error = future.exception()
+        if error is not None and not self._has_failed:
+            logger.warning("%s cannot be written, so a restart would leave a gap in charts: %s", self._file.path, error)
+        self._has_failed = error is not None

@@ -1,0 +1,144 @@
+"""Answers `ReadSeries` from the history, with the rows that the caller may describe. Pure."""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Callable, Collection, Generator, Iterator
+from itertools import compress
+from typing import TypeAlias
+
+from broker.series.frames import OTHERS, Frame, Table, hash_name
+from broker.series.history import TIMING_TOLERANCE, Names, SeriesHistory
+from protocol.acls import CLUSTER_NAME, ResourceType
+from protocol.extensions.series_call import POINTS_KEPT, GroupValues, ReadSeries, SeriesPoint, SeriesReply, TopicValues
+from protocol.internal_topics import INTERNAL_TOPICS
+
+MayDescribe: TypeAlias = Callable[[ResourceType, str | None], bool]
+"""None stands for every possible name."""
+
+
+class _RowFilter:
+    """Selects the rows of one table after the other. Most tables have the same rows as the one before."""
+
+    def __init__(self, resource: ResourceType, name: str | None, may_describe: MayDescribe) -> None:
+        self._resource = resource
+        self._name = name
+        self._may_describe = may_describe
+        self._takes_others = name is None and may_describe(resource, None) and may_describe(ResourceType.TOPIC, None)
+        self._known: set[int] = set()
+        self._index_by_id: dict[int, int] = {}
+        self._packed_ids: bytes | None = None
+        self._withheld: set[int] = set()
+        """The groups that the caller may describe, without all their topics."""
+        self.names: list[str] = []
+        self.is_denied = name is not None and not may_describe(resource, name)
+
+    def authorize(self, names: Names, unlisted: Collection[str] = ()) -> Iterator[None]:
+        for name, topics in names.items():
+            self._known.add(row_id := hash_name(name))
+            is_wanted = name not in unlisted if self._name is None else name == self._name
+            if is_wanted and self._may_describe(self._resource, name):
+                needed: Collection[str | None] = (None,) if topics is None else topics
+                if all(self._may_describe(ResourceType.TOPIC, each) for each in needed):
+                    self._index_by_id[row_id] = len(self.names)
+                    self.names.append(name)
+                else:
+                    self._withheld.add(row_id)
+                    self.is_denied = self._name is not None
+            yield
+
+    def apply(self, table: Table) -> None:
+        if table.packed_ids == self._packed_ids:
+            return
+        self._packed_ids, ids = table.packed_ids, table.read_ids()
+        self.indexes = [self._index_by_id[each] for each in ids if each in self._index_by_id]
+        self.is_named = [each in self._index_by_id for each in ids]
+        self.is_other = [self._takes_others and each not in self._known for each in ids]
+        self.is_selected = list(map(max, self.is_named, self.is_other))
+        if self._name is None:
+            self.has_reached_limit = not self._known.issuperset(ids)
+        else:
+            may_be_unnamed = OTHERS in ids or hash_name(self._name) in ids
+            self.has_reached_limit = may_be_unnamed and not self.indexes and not self.is_denied
+        self.lacks_rows = (self.has_reached_limit and not self._takes_others) or not self._withheld.isdisjoint(ids)
+
+
+def read_series(
+    history: SeriesHistory, call: ReadSeries, may_describe: MayDescribe, now_ms: int
+) -> Generator[None, None, SeriesReply]:
+    catalog, open_minute = history.catalog, history.open_minute
+    newest = (open_minute - 1) // call.resolution
+    numbers = range(newest + 1 - min(call.count, POINTS_KEPT[call.resolution]), newest + 1)
+    frames = [history.find(call.resolution, each) for each in numbers]
+    step_ms = history.interval_ms * call.resolution
+    reply = SeriesReply(
+        step_ms=step_ms,
+        newest=newest,
+        next_sample_in_ms=max(0, min((open_minute + 1) * history.interval_ms - now_ms, history.interval_ms)),
+        recorded_samples=max((open_minute + 1 - (each.number + 1) * each.resolution for each in history), default=0),
+        is_loading=history.is_loading,
+        starts_ms=[each for each in catalog.starts_ms if each >= numbers.start * step_ms],
+    )
+    topics = _RowFilter(ResourceType.TOPIC, call.name, may_describe) if call.with_topics else None
+    groups = _RowFilter(ResourceType.GROUP, call.name, may_describe) if call.with_groups else None
+    if topics:
+        yield from topics.authorize(catalog.topics, unlisted=INTERNAL_TOPICS)
+    if groups:
+        yield from groups.authorize(catalog.groups)
+        reply.groups = groups.names
+    filters = [each for each in (topics, groups) if each]
+    with_node = call.with_node and may_describe(ResourceType.CLUSTER, CLUSTER_NAME)
+    reply.is_denied = with_node != call.with_node or any(each.is_denied for each in filters)
+    for frame in filter(None, frames):
+        point = _describe_time(frame, open_minute, history.interval_ms / 1000)
+        if topics:
+            point.topics = _sum_topics(frame, topics)
+            point.lacks_topics = topics.lacks_rows
+        if groups:
+            point.groups = _list_groups(frame, groups)
+            point.lacks_groups = groups.lacks_rows or frame.lacks_groups
+        point.node = frame.node if with_node else None
+        reply.has_reached_limit |= any(each.has_reached_limit for each in filters)
+        reply.points.append(point)
+        yield
+    return reply
+
+
+def _describe_time(frame: Frame, open_minute: int, interval_s: float) -> SeriesPoint:
+    first = frame.number * frame.resolution
+    end = min(first + frame.resolution, open_minute)
+    length_s = (end - first) * interval_s
+    is_complete = abs(frame.counted_s - length_s) <= TIMING_TOLERANCE * interval_s
+    return SeriesPoint(
+        number=frame.number,
+        # Another broker has taken over the rest of a short point, so its rate must not be scaled up.
+        duration_s=length_s if is_complete else max(length_s, frame.counted_s),
+        is_complete=is_complete,
+        has_sizes=frame.sizes_minute == end - 1,
+        brokers=frame.brokers,
+    )
+
+
+def _sum_topics(frame: Frame, rows: _RowFilter) -> TopicValues | None:
+    rows.apply(frame.topics)
+    if not any(rows.is_selected):
+        return None
+    return TopicValues(*(sum(compress(each, rows.is_selected)) for each in frame.topics.read_columns()))
+
+
+def _list_groups(frame: Frame, rows: _RowFilter) -> GroupValues | None:
+    rows.apply(frame.groups)
+    if not any(rows.is_selected):
+        return None
+    lags, waits, lag_flags, wait_flags = frame.groups.read_columns()
+    named = list(compress(lags, rows.is_named))
+    return GroupValues(
+        indexes=array("H", compress(rows.indexes, named)).tobytes(),
+        lags=array("f", filter(None, named)).tobytes(),
+        lower_bounds=array("H", compress(rows.indexes, compress(lag_flags, rows.is_named))).tobytes(),
+        # Without names, nothing shows whether another coordinator reports the same groups.
+        other_lag=0.0 if frame.lacks_groups else sum(compress(lags, rows.is_other)),
+        waited_s=max(compress(waits, rows.is_selected)),
+        is_lag_lower_bound=any(compress(lag_flags, rows.is_selected)),
+        is_wait_lower_bound=any(compress(wait_flags, rows.is_selected)),
+    )

@@ -1,0 +1,133 @@
+"""Reads a broker's counters, its logs' sizes and its groups' last lag into a frame.
+
+Only a leader counts a write, so counters add up across brokers. Sizes do not if a leader moves between the samples of
+two brokers. The later of the two has then seen the move, and reports that topic's size as unknown.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Generator, Iterator
+from operator import ne, sub
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from broker.series.frames import GROUP_RULES, TOPIC_RULES, Frame
+from broker.series.history import Catalog
+from broker.series.selection import Candidate, RowSelector
+from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
+from protocol.extensions.series_call import MINUTES, NodeValues, TopicValues
+
+if TYPE_CHECKING:
+    from broker.environment.counters import TopicStats
+    from broker.lag.monitor import LagMonitor
+    from broker.metadata.image import MetadataImage
+    from broker.replication.replica_manager import ReplicaManager
+
+
+class _Leaderships:
+    """The partitions that a broker leads at one sample."""
+
+    def __init__(self) -> None:
+        self.flags: dict[str, bytes] = {}
+        """For each partition of a topic, whether the broker leads it."""
+        self.sizes: dict[str, float] = {}
+        self.replicas_out_of_sync = 0
+
+
+class SeriesSampler:
+    def __init__(
+        self,
+        node_id: int,
+        replicas: ReplicaManager,
+        lag: LagMonitor,
+        image: Callable[[], MetadataImage],
+        read_node: Callable[[], NodeValues],
+        is_ready: Callable[[], bool],
+    ) -> None:
+        """`read_node` returns sums since the start. A broker that is not ready may have been replaced as a leader."""
+        self._node_id = node_id
+        self._replicas = replicas
+        self._lag = lag
+        self._image = image
+        self._read_node = read_node
+        self._is_ready = is_ready
+        self._node = read_node()
+        self._counts: dict[TopicStats, tuple[int, ...]] = {}
+        self._led: dict[str, bytes] | None = None
+        self._topics = RowSelector(TOPIC_RULES)
+        self._groups = RowSelector(GROUP_RULES)
+
+    def sample(
+        self, minute: int, counted_s: float, *, ends_minute: bool
+    ) -> Generator[None, None, tuple[Frame, Catalog]]:
+        image, is_ready = self._image(), self._is_ready()
+        led = _Leaderships()
+        candidates: dict[str, Candidate] = {}
+        if is_ready:
+            yield from self._read_leaderships(image, led)
+            for name, lag, is_used, read in self._lag.list_samples():
+                candidates[name] = Candidate(lag, is_used * (1 + math.log1p(lag.lag)), read)
+                yield
+        self._led = led.flags if is_ready else None
+        shards = [number for number, leads in enumerate(led.flags.get(GROUP_METADATA_TOPIC, b"")) if leads]
+        have_groups_moved = math.isnan(led.sizes.get(GROUP_METADATA_TOPIC, 0))
+        groups, group_names = yield from self._groups.select(candidates)
+        topics, topic_names = yield from self._topics.select((yield from self._read_topics(led.sizes)))
+        before, self._node = self._node, self._read_node()
+        frame = Frame(
+            resolution=MINUTES,
+            number=minute,
+            counted_s=counted_s,
+            sizes_minute=minute if is_ready and ends_minute else None,
+            brokers=tuple(sorted(image.cluster.brokers)),
+            topics=topics,
+            groups=groups,
+            lacks_groups=not is_ready or have_groups_moved or not self._lag.has_sampled(shards),
+            node=replace(
+                self._node,
+                cpu_s=self._node.cpu_s - before.cpu_s,
+                failed_requests=self._node.failed_requests - before.failed_requests,
+                replicas_out_of_sync=led.replicas_out_of_sync if is_ready else None,
+            ),
+        )
+        return frame, Catalog(topic_names, group_names)
+
+    def _read_leaderships(self, image: MetadataImage, led: _Leaderships) -> Iterator[None]:
+        has_peers = len(image.cluster.brokers) > 1
+        for name, topic in image.topics.by_name.items():
+            flags, size = bytearray(max(topic.partitions, default=-1) + 1), 0.0
+            for number, partition in topic.partitions.items():
+                if partition.leader == self._node_id:
+                    flags[number] = True
+                    replica = self._replicas.by_id.get((topic.id, number))
+                    size += math.nan if replica is None else replica.log.size_bytes
+                    led.replicas_out_of_sync += len(partition.replicas) - len(partition.isr)
+                elif partition.leader < 0 and self._node_id in partition.replicas:
+                    size = math.nan
+                    led.replicas_out_of_sync += 1
+                yield
+            has_moved = any(flags) if self._led is None else any(map(ne, flags, self._led.get(name, b"")))
+            led.flags[name] = bytes(flags)
+            if size := math.nan if has_moved and has_peers else size:
+                led.sizes[name] = size
+
+    def _read_topics(self, sizes: dict[str, float]) -> Generator[None, None, dict[str, Candidate]]:
+        """Followers have rows too, and replication is activity, so that all replicas keep the same topics."""
+        topics_stats = self._replicas.topics_stats
+        counts: dict[TopicStats, tuple[int, ...]] = {}
+        found = {}
+        for name, size in sizes.items():
+            found[name] = Candidate(TopicValues(0, 0, 0, size), 0)
+            yield
+        for name, stats in [*topics_stats.take_forgotten(), *topics_stats.by_name.items()]:
+            counts[stats] = stats.messages_in, stats.bytes_in, stats.bytes_out, stats.replication_bytes_in
+            records, written, read, copied = map(sub, counts[stats], self._counts.get(stats, (0, 0, 0, 0)))
+            new = Candidate(TopicValues(records, written, read, 0), written + read + copied)
+            if (known := found.get(name)) is not None:
+                new = Candidate(TOPIC_RULES.add(known.row, new.row), known.activity + new.activity)
+            found[name] = new
+            yield
+        self._counts = counts
+        return found

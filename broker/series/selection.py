@@ -1,0 +1,52 @@
+"""Chooses the topics or groups that get their own series. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Mapping
+from heapq import heappush, heappushpop
+from typing import Final, NamedTuple
+
+from broker.series.frames import EMPTY_ROW, OTHERS, Row, Table, TableRules, hash_name
+from broker.series.history import Names
+
+DECAY: Final = 0.998
+"""Activity counts half after six hours, so a topic or group keeps its series when it stops."""
+REPLACEMENT_FACTOR: Final = 2
+"""A series goes only to one that is so much more active. Otherwise similar ones would all have gaps."""
+NAME_CHARACTERS_MAX: Final = 255
+
+
+class Candidate(NamedTuple):
+    row: Row
+    activity: float
+    topics: frozenset[str] = frozenset()
+    """Those that a group reads."""
+
+
+class RowSelector:
+    def __init__(self, rules: TableRules) -> None:
+        self._rules = rules
+        self._scores: dict[str, float] = {}
+        self._ids: dict[str, int] = {}
+        """Those of the last choice."""
+
+    def select(self, candidates: Mapping[str, Candidate]) -> Generator[None, None, tuple[Table, Names]]:
+        scores = {}
+        best: list[tuple[float, bool, str]] = []
+        for name, each in candidates.items():
+            score = scores[name] = self._scores.get(name, 0.0) * DECAY + each.activity
+            if len(name) <= NAME_CHARACTERS_MAX:
+                has_series = name in self._ids
+                push = heappush if len(best) < self._rules.rows_max else heappushpop
+                push(best, (score * REPLACEMENT_FACTOR if has_series else score, has_series, name))
+            yield
+        self._scores = scores
+        self._ids = {name: self._ids.get(name) or hash_name(name) for *_, name in best}
+        rows: dict[int, Row] = {}
+        for name, each in candidates.items():
+            if name in self._ids:
+                rows[self._ids[name]] = each.row
+            else:
+                rows[OTHERS] = self._rules.add(rows.get(OTHERS, EMPTY_ROW), each.row)
+            yield
+        return Table.pack(rows), {name: candidates[name].topics for name in self._ids}

@@ -1,0 +1,31 @@
+"""Asks a broker for its time series."""
+
+from __future__ import annotations
+
+import msgspec
+
+from client.addresses import Address
+from client.client import Client
+from client.errors import ClientError, UnsupportedApiError, check
+from client.settings import Settings
+from protocol.apis import SERIES_CLIENT_ID
+from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
+from protocol.extensions.serialization import to_msgpack
+from protocol.extensions.series_call import ReadSeries, SeriesReply
+
+
+def with_series_access(settings: Settings) -> Settings:
+    return settings._replace(client_id=SERIES_CLIENT_ID)
+
+
+def ask_series(client: Client, broker: Address, call: ReadSeries) -> SeriesReply | None:
+    """Needs the settings of `with_series_access`. Returns None for Apache Kafka and releases up to 0.6. Raises
+    ClientError, and retries nothing."""
+    try:
+        response = client.ask_at(broker, BarnabasBackupRequest(call=to_msgpack(call)), BarnabasBackupResponse)
+        check(response.error_code)
+        return msgspec.msgpack.decode(response.reply, type=SeriesReply)
+    except UnsupportedApiError:
+        return None
+    except msgspec.DecodeError as error:
+        raise ClientError(f"{broker} sends invalid time series: {error}") from None
