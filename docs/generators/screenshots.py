@@ -1,12 +1,14 @@
 """Takes the screenshots of the console in docs/pictures: `python -m docs.generators.screenshots`. It takes two minutes.
 
-It runs a sample shop on a node until the charts have data. It needs Chromium.
+It runs a sample shop on a node, whose last day is simulated. It needs Chromium.
 """
 
 from __future__ import annotations
 
+import asyncio
 import itertools
 import math
+import random
 import tempfile
 import threading
 import time
@@ -20,15 +22,17 @@ from playwright.sync_api import Page
 
 from client.addresses import parse_addresses
 from client.client import Client
+from protocol.extensions.files import TIME_SERIES
 from tests.features.console import shop
 from tests.features.console.browser import chromium, serving, tab, visit
 from tests.support.node import running_node
 from tests.support.ports import free_ports
 from tests.support.queues import PATIENT, busy_queue
+from tests.support.series_broker import SeriesCluster, run_in_virtual_time
 
 PICTURES: Final = Path(__file__).resolve().parents[2] / "docs" / "pictures"
 CHARTED_S: Final = 60
-SCREEN: Final = {"width": 1200, "height": 700}
+SCREEN: Final = {"width": 1200, "height": 760}
 
 
 @contextmanager
@@ -37,6 +41,11 @@ def busy_shop() -> Iterator[str]:
     with ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         node = stack.enter_context(running_node(directory, {**PATIENT, "metrics.port": str(free_ports(1)[0])}))
+        with Client(parse_addresses(node.bootstrap)) as client:
+            cluster_id = client.view().cluster_id
+        node.stop()
+        run_in_virtual_time(_simulate_day(node.data / TIME_SERIES, cluster_id))
+        node.start()
         registry = stack.enter_context(serving("registry", "-b", node.bootstrap))
         producer = Producer({"bootstrap.servers": node.bootstrap})
         client = stack.enter_context(Client(parse_addresses(node.bootstrap)))
@@ -48,6 +57,26 @@ def busy_shop() -> Iterator[str]:
         stack.callback(trade.join)
         stack.callback(is_over.set)
         yield stack.enter_context(serving("console", "-b", node.bootstrap, "--schema-registry", registry))
+
+
+async def _simulate_day(path: Path, cluster_id: str | None) -> None:
+    """Six hours ago, `recommendations` stopped for two hours."""
+    path.unlink(missing_ok=True)
+    cluster, rng, lag = SeriesCluster(asyncio.get_running_loop(), path.parent), random.Random(1), 0
+    broker, minutes = cluster.brokers[1], 25 * 60
+    cluster.id, broker.path = str(cluster_id), str(path)
+    broker.offset_ms += round((time.time() - 60 * minutes) * 1000) - broker.wall_ms()
+    cluster.create("page-views", 1)
+    broker.start()
+    for ago in range(minutes, 0, -1):
+        count = round(60 * (230 - 140 * math.sin(ago / 229 + 0.2)) * rng.uniform(0.96, 1.04))
+        cluster.write("page-views", count)
+        cluster.logs["page-views", 0].log.size_bytes = 50 * count  # as with a short retention
+        lag = lag + count if 240 < ago <= 360 else max(rng.randrange(200), lag - 12_000)
+        cluster.groups["recommendations"] = 1, lag, ["page-views"]
+        await asyncio.sleep(60)
+    broker.stop()
+    await asyncio.sleep(1)
 
 
 def _trade(bootstrap: str, producer: Producer, is_over: threading.Event) -> None:

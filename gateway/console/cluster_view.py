@@ -9,9 +9,10 @@ from typing import NamedTuple
 
 from admin.diagnosis.rates import OffsetSample, Rates
 from admin.diagnosis.snapshot import Snapshot, Topic
-from gateway.console.history import Point
+from gateway.console.charts.live_history import Point
 from protocol.extensions.group_lag import TimeLag
 from protocol.ids import TopicPartition
+from protocol.internal_topics import INTERNAL_TOPICS
 
 
 class TopicRow(NamedTuple):
@@ -54,7 +55,7 @@ class ClusterView:
 
     @cached_property
     def size(self) -> int | None:
-        return sum(self.sizes.values()) if self.sizes else None
+        return sum_sizes(self.sizes)
 
     @cached_property
     def is_size_whole(self) -> bool:
@@ -89,6 +90,11 @@ class ClusterView:
     @cached_property
     def _speeds(self) -> Mapping[str, float]:
         return {each.topic: each.records_per_s for each in self.rates.topics}
+
+
+def sum_sizes(sizes: Mapping[TopicPartition, int]) -> int | None:
+    """Like all totals, it leaves out the internal topics."""
+    return sum(size for each, size in sizes.items() if each.topic not in INTERNAL_TOPICS) if sizes else None
 
 
 def _sum(values: Iterable[int | None]) -> int | None:

@@ -12,6 +12,8 @@ from common.escaping import escape
 
 COLOURED_MAX: Final = 100_000
 """Longer JSON stays plain, because a browser would take seconds for its elements."""
+FOLDS_MAX: Final = 2000
+FOLD_DEPTH_MAX: Final = 32
 _OVERRIDES: Final = re.compile("[\u202a-\u202e\u2066-\u2069]")
 _TOKEN: Final = re.compile(r'("(?:[^"\\]|\\.)*+"?)(\s*+:)?|(-?\d[\d.eE+-]*+|true|false|null)')
 
@@ -40,3 +42,24 @@ def coloured(text: str) -> Markup:
         pieces.append(f'{as_html(text[at : found.start()])}<i class="{kind}">{as_html(string or other)}</i>')
         at = found.end(1 if string else 3)
     return Markup("".join(pieces)) + text[at:]
+
+
+def foldable(text: str, folded_field: str | None = None) -> Markup:
+    """Highlights JSON that is indented by two spaces, and lets its inner objects and arrays fold. The markup adds no
+    text, so a copy is still the whole document. `folded_field` is one at the top level that starts folded."""
+    lines, folds = [], 0
+    has_fold: list[bool] = []
+    for plain, line in zip(text.split("\n"), str(coloured(text)).split("\n"), strict=True):
+        html = line
+        if plain.endswith(("{", "[")):
+            has_fold.append(0 < len(has_fold) <= FOLD_DEPTH_MAX and folds < FOLDS_MAX)
+            if has_fold[-1]:
+                folds += 1
+                state = "false" if folded_field and plain.startswith(f'  "{folded_field}":') else "true"
+                html += (
+                    f'<button type="button" class="fold" aria-label="Contents" aria-expanded="{state}"></button><span>'
+                )
+        elif (rest := line.lstrip()).startswith(("}", "]")) and has_fold.pop():
+            html = f"{line.removesuffix(rest)}</span>{rest}"
+        lines.append(html)
+    return Markup("\n".join(lines))

@@ -22,11 +22,11 @@ from client.log_dirs import leader_sizes
 from client.offsets import EARLIEST, offsets_from
 from client.tiered_storage import tiered_partitions
 from client.time_lag import ask_time_lags
-from gateway.console.cluster_view import ClusterView
-from gateway.console.history import Point, append_sample
+from gateway.console.charts.live_history import Point, append_sample
+from gateway.console.cluster_view import ClusterView, sum_sizes
 from protocol.extensions.group_lag import TimeLag
 from protocol.ids import TopicPartition
-from protocol.internal_topics import COORDINATOR_TOPICS, REMOTE_LOG_METADATA_TOPIC
+from protocol.internal_topics import INTERNAL_TOPICS, REMOTE_LOG_METADATA_TOPIC
 
 PAUSE_S: Final = 2.0
 """The poll interval. It is longer if a poll takes longer."""
@@ -128,12 +128,10 @@ class _Sampler:
             self._fetch_log_sizes(snapshot, sample)
             self._fetch_time_lags(snapshot, sample)
         self._topics = snapshot.topics
-        found = rates(self._before, sample, snapshot.topics, COORDINATOR_TOPICS)
+        found = rates(self._before, sample, snapshot.topics, INTERNAL_TOPICS)
         has_rates = self._before is not None
         if has_rates:
-            self.points = append_sample(
-                self.points, time.time(), found, sum(self._sizes.values()) if self._sizes else None
-            )
+            self.points = append_sample(self.points, time.time(), found, sum_sizes(self._sizes))
         self._before = sample
         # A copy, because the sampler keeps changing its snapshot.
         kept = Snapshot(

@@ -32,6 +32,7 @@ class RequestContext(ExitStack):
         user_context = user_context_of(request)
         assert user_context is not None
         self.user_context = user_context
+        self.headers = request.headers
         self.path = request.path_params
         """The path parameters, such as `topic`."""
         self.fields = Fields({**request.query_params, **(filled or {})})

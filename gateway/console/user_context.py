@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 from starlette.requests import Request
 
 from client.schemas.serde import Serde
+from gateway.console.charts.series_reader import SeriesReader
 from gateway.console.doctor import Doctor
 from gateway.console.poller import ClusterPoller
 from gateway.http.clients import ClientPool
@@ -19,6 +20,7 @@ class UserContext(NamedTuple):
     clients: ClientPool
     poller: ClusterPoller
     doctor: Doctor
+    series: SeriesReader
     serde: Serde | None = None
     """None without a registry."""
     user: str = ""

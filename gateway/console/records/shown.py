@@ -10,6 +10,7 @@ import msgspec
 from admin.json_escapes import readable_json
 from common.escaping import escape
 from gateway.console.records.decoding import Json
+from gateway.console.records.envelopes import read_event_type, unwrap
 from gateway.console.records.formatting import Formatted
 from gateway.console.records.json_paths import Path, text_at
 from protocol.records.record import Record
@@ -32,6 +33,8 @@ class Row(NamedTuple):
     cells: Sequence[Preview | None] = ()
     """The value's JSON fields that the user chose as columns; None where a field is missing."""
     is_transactional: bool = False
+    size: int = 0
+    """The stored bytes of its key, value and headers, before compression."""
 
 
 class Preview(NamedTuple):
@@ -50,20 +53,39 @@ class Preview(NamedTuple):
     """Why the data is not in that format."""
     integer: int | None = None
     """The number, if binary data looks like one from Kafka's IntegerSerializer or LongSerializer."""
+    label: str = ""
+    path: str = ""
+    """For an envelope: its operation or type, and the field that `text` is from."""
 
 
 def row_of(partition: int, record: Record, columns: Sequence[Path] = (), *, is_transactional: bool = False) -> Row:
     cells = [text_at(record.value, path) for path in columns]
+    value = _show_content(record.value)
+    label = read_event_type(record.headers) or value.label or value.path
+    parts = [record.key, record.value]
+    for name, data in record.headers:
+        parts += name.encode(errors="replace"), data
     return Row(
         partition,
         record.offset,
         record.timestamp,
-        shown(record.key, CUT),
-        shown(record.value, CUT),
+        _show_content(record.key),
+        value._replace(label=label[:CUT]),
         len(record.headers),
         [None if text is None else shown(text.encode(), CUT) for text in cells],
         is_transactional,
+        sum(len(each.stored if isinstance(each, Json | Formatted) else each) for each in parts if each is not None),
     )
+
+
+def _show_content(data: bytes | None) -> Preview:
+    """The beginnings of envelopes all look alike. A format that the user has chosen shows them nevertheless."""
+    whole = shown(data, CUT)
+    if not data or whole.kind != "text" or whole.format:
+        return whole
+    content = unwrap(data)
+    part = shown(content.data, CUT) if content.path else whole
+    return whole._replace(text=part.text, is_cut=part.is_cut, label=content.label[:CUT], path=".".join(content.path))
 
 
 def shown(

@@ -13,7 +13,8 @@ const ROOT = $(".brand").pathname; // It is not "/" under a base path.
 // With `form`, its fields are posted.
 async function pageAt(address, signal, form) {
   const post = form && { method: "POST", body: new URLSearchParams(new FormData(form)) };
-  const answer = await fetch(address, { signal, headers: { accept: "text/html" }, ...post });
+  const headers = { accept: "text/html", "x-charts-version": $("[data-charts-version]")?.dataset.chartsVersion ?? "" };
+  const answer = await fetch(address, { signal, headers, ...post });
   if (answer.status === 401 || new URL(answer.url).pathname === `${ROOT}login`) location.reload(); // The login has ended.
   const text = await answer.text();
   const page = new DOMParser().parseFromString(text, "text/html");
@@ -76,26 +77,6 @@ async function keepLoaded(element) {
     await pause(AGAIN_MS);
   }
 }
-
-// Charts show the sample under the pointer.
-
-let pointer = null;
-
-function point() {
-  for (const chart of $$("[data-moments]")) {
-    const box = chart.getBoundingClientRect();
-    const isOver = pointer && pointer.x >= box.left && pointer.x <= box.right && pointer.y >= box.top && pointer.y <= box.bottom;
-    const distance = ([x]) => Math.abs(box.left + (x * box.width) / 100 - pointer.x);
-    const [near] = isOver ? JSON.parse(chart.dataset.moments).sort((one, other) => distance(one) - distance(other)) : [];
-    $(".rule", chart).setAttribute("d", near ? `M${near[0]},0V100` : "");
-    $(".pointed", chart.closest(".figure")).textContent = near ? `${near[2]} at ${clockOf(new Date(near[1]))}` : "";
-  }
-}
-
-addEventListener("pointermove", (event) => {
-  pointer = { x: event.clientX, y: event.clientY };
-  point();
-});
 
 // Forms.
 

@@ -81,7 +81,9 @@ document.addEventListener("click", (event) => {
   const { target } = event;
   if (event.ctrlKey || event.metaKey || event.shiftKey || event.button) return;
   const row = target.closest("#records > tbody > tr:not(.opened, .gap)");
-  if (target.matches("#stop")) {
+  if (target.matches(".fold")) {
+    target.ariaExpanded = target.ariaExpanded === "false";
+  } else if (target.matches("#stop")) {
     following.abort();
     showStop(false);
   } else if (target.matches("#more [data-way]")) {
@@ -93,4 +95,25 @@ document.addEventListener("click", (event) => {
   }
 });
 
-if ($("#more [data-way]")?.dataset.way) more($("#more [data-way]"));
+// The browser remembers the columns of each topic. Those in a URL come first.
+
+const COLUMN_FIELDS = ["columns", "size"];
+const columnsKey = () => `barnabas-columns ${$(".cluster").title} ${location.pathname}`;
+
+function rememberColumns({ target }) {
+  const chosen = [...new FormData(target)].filter(([name, value]) => COLUMN_FIELDS.includes(name) && value);
+  if (chosen.length) localStorage.setItem(columnsKey(), new URLSearchParams(chosen));
+  else localStorage.removeItem(columnsKey());
+}
+
+// Returns whether the page is being replaced.
+function restoreColumns() {
+  const remembered = $("#reading") && localStorage.getItem(columnsKey());
+  const query = new URLSearchParams(location.search);
+  if (!remembered || COLUMN_FIELDS.some((name) => query.has(name))) return false;
+  location.replace(`?${new URLSearchParams([...query, ...new URLSearchParams(remembered)])}`);
+  return true;
+}
+
+$("#reading")?.addEventListener("submit", rememberColumns);
+if (!restoreColumns() && $("#more [data-way]")?.dataset.way) more($("#more [data-way]"));

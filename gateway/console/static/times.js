@@ -15,7 +15,12 @@ function partsOf(when) {
   return Number.isNaN(shifted.getTime()) ? null : shifted.toISOString().split(/[T.Z]/);
 }
 
-const clockOf = (when) => partsOf(when)[1];
+// For charts: "09:30", "Jan 31, 09:30" on another day, and with seconds between two minutes.
+function shortTimeOf(when) {
+  const [date, clock] = partsOf(when);
+  const day = new Date(date).toLocaleDateString("en", { month: "short", day: "numeric", timeZone: "UTC" });
+  return (date === partsOf(new Date())[0] ? "" : `${day}, `) + clock.replace(/:00$/, "");
+}
 
 function showTimes(within) {
   const [today] = partsOf(new Date());
@@ -23,7 +28,8 @@ function showTimes(within) {
     const [date, clock, milliseconds] = partsOf(new Date(Number(time.dataset.ms))) ?? [];
     if (!date) continue;
     time.title = time.dateTime;
-    time.textContent = (date === today ? "" : `${date} `) + clock + (time.closest("#records, .record") ? `.${milliseconds}` : "");
+    if (time.closest(".axis")) time.textContent = shortTimeOf(new Date(Number(time.dataset.ms)));
+    else time.textContent = (date === today ? "" : `${date} `) + clock + (time.closest("#records, .record") ? `.${milliseconds}` : "");
   }
   for (const each of within.querySelectorAll("[data-zone-name]")) each.textContent = zoneName();
 }

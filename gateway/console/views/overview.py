@@ -5,24 +5,30 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-from gateway.console.charts import chart, count_of, rate_of, size_of
+from gateway.console.charts.table import RECORDS, SIZE, TOTAL_LAG
 from gateway.console.request_context import RequestContext
-from protocol.internal_topics import COORDINATOR_TOPICS
+from gateway.console.views.charts import chart_panel
+from protocol.internal_topics import INTERNAL_TOPICS
 
 FEW: Final = 8
 
 
 def overview(context: RequestContext) -> Mapping[str, Any]:
     cluster = context.cluster
-    rows = [row for row in cluster.rows if row.name not in COORDINATOR_TOPICS]
+    rows = [row for row in cluster.rows if row.name not in INTERNAL_TOPICS]
+    charts = chart_panel(
+        context,
+        (RECORDS, TOTAL_LAG, SIZE),
+        {RECORDS: lambda each: each.records_per_s, TOTAL_LAG: lambda each: each.lag, SIZE: lambda each: each.size},
+    )
     return {
         "cluster": cluster,
-        "rate": chart(((each.at_s, each.records_per_s) for each in cluster.points), rate_of),
-        "lag": chart(((each.at_s, each.lag) for each in cluster.points), count_of),
-        "size": chart(((each.at_s, each.size) for each in cluster.points), size_of),
+        "charts": charts,
         "partitions": sum(row.partitions for row in rows),
         "busiest": sorted(rows, key=lambda row: (-row.records_per_s, -(row.size or 0)))[:FEW],
-        "behind": cluster.rates.groups[:FEW],
+        "behind": sorted(cluster.rates.groups, key=lambda each: -max(each.lag, charts.peak_lags.get(each.group, 0)))[
+            :FEW
+        ],
     }
 
 

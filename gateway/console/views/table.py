@@ -23,6 +23,7 @@ VIEWS: Final = (
     View("/findings", "findings.html", overview.findings),
     View("/topics", "topics/list.html", topics.all_topics),
     View("/topics/{topic}", "topics/records.html", records.records, accepts_post=True),
+    View("/topics/{topic}/charts", "topics/charts.html", topics.charts),
     View("/topics/{topic}/partitions", "topics/partitions.html", topics.partitions),
     View("/topics/{topic}/settings", "topics/settings.html", topics.settings),
     View("/topics/{topic}/groups", "topics/readers.html", topics.with_readers),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
@@ -236,12 +237,12 @@ def test_live_records_come_on_top_and_the_figures_follow(page: Page, producer: P
 def test_lag_and_its_chart_update_automatically(page: Page, served: Served) -> None:
     with served.connect() as client:
         commit(client, "slow", {TopicPartition("odd", 0): 1})
-        visit(page, "/group?id=slow")
+        visit(page, "/group?id=slow&range=live")
         expect(page.locator(".now b")).to_have_text("6")
         commit(client, "slow", {TopicPartition("odd", 0): 5})
     expect(page.locator(".now b")).to_have_text("2")
     page.locator(".plot svg").hover(position={"x": page.locator(".plot").evaluate("e => e.clientWidth") - 1, "y": 9})
-    expect(page.locator(".pointed")).to_contain_text("2 at ")
+    expect(page.locator(".pointed")).to_have_text(re.compile(r":\d\d\s2$"))
 
 
 def test_a_group_without_consumers_has_a_page(page: Page) -> None:

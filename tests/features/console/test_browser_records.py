@@ -248,7 +248,7 @@ def test_aborted_records_are_marked_and_counts_are_upper_bounds(page, fill, node
     assert "ledger" in visit(page, "/topics/__transaction_state?q=transactionalId%3Dledger&by=field&in=key")
     expect(page.locator(KEYS).first).to_contain_text('"transactionalId":"ledger"')
     visit(page, "/topics?q=ledger")
-    expect(page.locator("#list td").nth(1)).to_have_text("≤ 5")
+    expect(page.locator("#list td").nth(1)).to_have_text("5")
 
 
 def test_a_compacted_topic_is_read_across_its_gaps(page, fill, client):
@@ -412,3 +412,34 @@ def test_a_thousand_partitions_behind_nginx_as_the_manual_configures_it(browser,
                 read_many_partitions(page, fill, "/kafka", 1000)
         finally:
             nginx.terminate()
+
+
+def test_envelopes_are_unwrapped_and_fold_and_columns_are_remembered(page, fill):
+    key, change = "0f8fad5b-d9cb-469f-a165-70867728950e", {"before": None, "after": {"city": "Oslo"}, "op": "c"}
+    stored = json.dumps({"schema": {"type": "struct"}, "payload": change})
+    fill("changes", [{"key": key, "value": stored}], 1)
+    fill("unchanged", ["x"], 1)
+    visit(page, "/topics/changes")
+    expect(page.locator(VALUES)).to_have_text('insert {"city": "Oslo"}')
+    assert page.locator(KEYS).evaluate("cell => cell.scrollWidth <= cell.clientWidth")
+    page.locator(VALUES).click()
+    value = page.locator(".record pre").first
+    assert json.loads(value.text_content()) == json.loads(stored) and "struct" not in value.inner_text()
+    for fold in value.locator(".fold").all()[:2]:
+        fold.click()
+    assert "struct" in value.inner_text() and "Oslo" not in value.inner_text()
+    assert page.request.get("/topics/changes/records/0/0/value").text() == stored
+    page.get_by_text("End time, formats and columns").click()
+    page.get_by_label("JSON fields as columns").fill("payload.after.city")
+    page.get_by_label("Size as a column").click()
+    page.wait_for_url("**size=1")
+    assert "1 byte" in visit(page, "/topics/unchanged?size=1") and "1 bytes" not in page.content()
+    assert "payload" not in visit(page, "/topics/unchanged")
+    page.goto("/topics/changes", wait_until="commit")
+    expect(page.locator(ROWS)).to_contain_text(re.compile(rf"Oslo\s*{len(key + stored)} bytes"))
+    page.wait_for_load_state()
+    page.get_by_label("JSON fields as columns").fill("")
+    page.get_by_label("Size as a column").click()
+    page.wait_for_url(lambda url: "size" not in url)
+    visit(page, "/topics/changes")
+    expect(page.locator("#records th")).to_have_count(5)

@@ -17,6 +17,7 @@ WITH_DATA: Final = {
     "/findings": "barnabas doctor",
     "/topics": "page-views",
     "/topics/orders": '"customer"',
+    "/topics/orders/charts?range=week": "Records written",
     "/topics/orders/partitions": "3 partitions",
     "/topics/orders/settings": "259200000",
     "/topics/orders/groups": "analytics",
@@ -87,4 +88,4 @@ EMPTY: Final = {
     "/access/quotas": "There are no quotas",
 }
 """The pages that every cluster has, with a text that they have in an empty one."""
-OF_TOPIC: Final = ("", "/partitions", "/groups", "/settings", "/produce", "/delete")
+OF_TOPIC: Final = ("", "/charts", "/partitions", "/groups", "/settings", "/produce", "/delete")

@@ -1,4 +1,4 @@
-"""The samples of the last minutes, for charts. Pure."""
+"""The console's own polls of the last minutes, for live charts. Pure."""
 
 from __future__ import annotations
 
@@ -31,11 +31,14 @@ class Point(NamedTuple):
     """None where the brokers do not show their sizes."""
     topic_rates: Figures
     group_lags: Figures
+    partial_lags: frozenset[str]
+    """The groups whose lag is unknown in some partition."""
 
 
 def append_sample(points: Sequence[Point], at_s: float, rates: Rates, size: int | None) -> tuple[Point, ...]:
     """Returns the samples with a new one added and expired ones removed."""
     last = points[-1] if points else None
+    partial = frozenset(each.group for each in rates.groups if not each.lag_is_whole)
     new = Point(
         at_s,
         rates.records_per_s,
@@ -43,8 +46,14 @@ def append_sample(points: Sequence[Point], at_s: float, rates: Rates, size: int 
         size,
         _figures({each.topic: each.records_per_s for each in rates.topics}, last.topic_rates if last else None),
         _figures({each.group: each.lag for each in rates.groups}, last.group_lags if last else None),
+        last.partial_lags if last and last.partial_lags == partial else partial,
     )
     return (*(each for each in points[1 - POINTS_MAX :] if 0 < at_s - each.at_s <= SHOWN_S), new)
+
+
+def list_exact_lags(points: Sequence[Point], group: str) -> list[tuple[float, float]]:
+    lags = [(each.at_s, each.group_lags.of(group)) for each in points if group not in each.partial_lags]
+    return [(at_s, lag) for at_s, lag in lags if lag is not None]
 
 
 def _figures(values: Mapping[str, float], before: Figures | None) -> Figures:

@@ -1,0 +1,1 @@
+"""Charts of the brokers' time series, or of the console's own polls where a cluster has none."""

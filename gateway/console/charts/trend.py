@@ -1,0 +1,38 @@
+"""Says whether the lag of a group has grown or shrunk over the last minutes. Pure.
+
+The lag of a healthy group rises between its commits and falls with each. So the beginning and the end of the window
+must not overlap.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from statistics import linear_regression
+from typing import Final, TypeAlias
+
+from admin.diagnosis.rates import GroupLag
+from protocol.extensions.group_lag import Progress
+
+WINDOW_MINUTES: Final = 5
+SPAN_S_MIN: Final = 120.0
+END_S_MIN: Final = 60.0
+
+LagHistory: TypeAlias = Sequence[tuple[float, float]]
+"""Times in seconds and lags, from the oldest."""
+
+
+def measure_trend(group: GroupLag, history: LagHistory, progress: Progress | None) -> float | None:
+    """Returns the change in records per second: 0 if the lag is steady, and None if that is not known."""
+    if not group.lag_is_whole:
+        return None
+    if not group.lag or progress is Progress.KEEPING_UP:
+        return 0.0
+    if not history or (span_s := history[-1][0] - history[0][0]) < SPAN_S_MIN:
+        return None
+    end_s = max(END_S_MIN, span_s / 3)
+    first = [lag for at_s, lag in history if at_s - history[0][0] < end_s]
+    last = [lag for at_s, lag in history if history[-1][0] - at_s < end_s]
+    slope = linear_regression([at_s for at_s, _ in history], [lag for _, lag in history]).slope
+    if (min(*last, group.lag) > max(first) and slope > 0) or (max(*last, group.lag) < min(first) and slope < 0):
+        return slope
+    return 0.0

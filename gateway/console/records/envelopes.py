@@ -1,0 +1,85 @@
+"""Finds the content in the envelopes of Kafka Connect, Debezium and CloudEvents, for a row of a list. Pure.
+
+The content is a slice of the record, so numbers keep all their digits.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Final, NamedTuple
+
+import msgspec
+
+from gateway.console.records.json_paths import NOT_JSON
+
+_OPERATIONS: Final = {"c": "insert", "u": "update", "d": "delete", "r": "snapshot", "t": "truncate", "m": "message"}
+_ROWS: Final = {"d": "before", "t": "source", "m": "message"}
+"""The field that describes one of Debezium's operations, unless it is `after`."""
+_OBJECT: Final = msgspec.json.Decoder(dict[str, msgspec.Raw])
+
+
+class Content(NamedTuple):
+    data: bytes
+    path: tuple[str, ...] = ()
+    label: str = ""
+    """The operation, or the event's type."""
+
+
+def unwrap(data: bytes) -> Content:
+    """Returns the data itself if it is no envelope."""
+    content, fields = Content(data), _read_object(data)
+    if _is_connect(fields):
+        content = Content(bytes(fields["payload"]), ("payload",))
+        fields = _read_object(content.data)
+    operation = _read_string(fields, "op")
+    if operation in _OPERATIONS and _is_debezium(fields):
+        return _select(content, fields, (_ROWS.get(operation, "after"), "updateDescription"), _OPERATIONS[operation])
+    if "specversion" in fields and (event_type := _read_string(fields, "type")):
+        return _select(content, fields, ("data", "data_base64"), event_type)
+    return content
+
+
+def read_event_type(headers: Iterable[tuple[str, bytes | None]]) -> str:
+    """Returns the type of a CloudEvent in binary mode, whose value is only the data."""
+    found = dict(headers)
+    return (found.get("ce_type") or b"").decode(errors="replace") if "ce_specversion" in found else ""
+
+
+def has_connect_schema(data: bytes | None) -> bool:
+    return _is_connect(_read_object(data or b""))
+
+
+def _is_connect(fields: Mapping[str, msgspec.Raw]) -> bool:
+    if fields.keys() != {"schema", "payload"}:
+        return False
+    schema = bytes(fields["schema"])
+    return schema == b"null" or "type" in _read_object(schema)
+
+
+def _is_debezium(fields: Mapping[str, msgspec.Raw]) -> bool:
+    """Some converters leave out the fields that are null."""
+    has_rows = fields.keys() >= {"before", "after"}
+    return has_rows or not _read_object(bytes(fields.get("source", b""))).keys().isdisjoint(("connector", "table"))
+
+
+def _select(envelope: Content, fields: Mapping[str, msgspec.Raw], names: Iterable[str], label: str) -> Content:
+    """Takes the first of these fields that has a value. MongoDB's documents are JSON in a string."""
+    for name in names:
+        if (data := bytes(fields.get(name, b"null"))) != b"null":
+            text = _read_string(fields, name)
+            return Content(text.encode() if text.startswith("{") else data, (*envelope.path, name), label)
+    return envelope._replace(label=label)
+
+
+def _read_object(data: bytes) -> Mapping[str, msgspec.Raw]:
+    try:
+        return _OBJECT.decode(data)
+    except NOT_JSON:
+        return {}
+
+
+def _read_string(fields: Mapping[str, msgspec.Raw], name: str) -> str:
+    try:
+        return msgspec.json.decode(fields[name], type=str) if name in fields else ""
+    except NOT_JSON:
+        return ""

@@ -1,0 +1,123 @@
+"""Users log in after an incident has ended and the node has restarted. A "minute" of the series takes a second."""
+
+import csv
+import json
+import tarfile
+
+import pytest
+from playwright.sync_api import expect
+
+from client.addresses import parse_addresses
+from client.client import Client
+from client.groups import commit
+from client.series import ask_series, with_series_access
+from client.settings import Settings
+from client.topics import NewTopic
+from protocol.extensions.files import TIME_SERIES
+from protocol.extensions.series_call import MINUTES, ReadSeries
+from protocol.ids import TopicPartition
+from tests.features.console import shop
+from tests.features.console.browser import faults, log_in, serving, tab, visit
+from tests.features.console.secured import PLAIN_PASSWORD, PLAIN_USER, secured
+from tests.support.kafka_commands import Commands
+from tests.support.librdkafka import produce
+from tests.support.node import running_node
+from tests.support.ports import free_ports
+from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.extended
+
+BACKLOGS = {"billing": ("orders", 70), "payroll": ("salaries", 4000)}
+QUICK = {"barnabas.series.interval.ms": "1000", "barnabas.lag.sample.interval.ms": "200"}
+
+
+def read_last_minutes(node):
+    addresses = parse_addresses(node.bootstrap)
+    with Client(addresses, with_series_access(Settings())) as client:
+        return ask_series(client, addresses[0], ReadSeries(resolution=MINUTES, count=2, with_groups=True))
+
+
+def count_lagging(node):
+    return [len(each.groups.lags) // 4 for each in read_last_minutes(node).points if each.groups]
+
+
+@pytest.fixture(scope="module")
+def after_incident(tmp_path_factory):
+    """Yields the node and the address of its console."""
+    port, users_port = free_ports(2)
+    settings = secured(port, users_port) | QUICK
+    plain = "listener.name.users.plain.sasl.jaas.config"
+    settings[plain] = settings[plain].replace(";", f' user_admin="{PLAIN_PASSWORD}";')
+    with running_node(tmp_path_factory.mktemp("history"), settings) as node:
+        Commands(node.bootstrap).text(f"acl allow User:{PLAIN_USER} consume topic orders group billing")
+        with Client(parse_addresses(node.bootstrap)) as client:
+            for group, (topic, count) in BACKLOGS.items():
+                shop.create(client, NewTopic(topic, 1))
+                produce(node.bootstrap, topic, [b"x"] * count)
+                commit(client, group, {TopicPartition(topic, 0): 0})
+            wait_until(lambda: 2 in count_lagging(node))
+            for group, (topic, count) in BACKLOGS.items():
+                commit(client, group, {TopicPartition(topic, 0): count})
+        file = node.data / TIME_SERIES
+        wait_until(lambda: count_lagging(node) == [0, 0] and file.exists())
+        size = file.stat().st_size
+        wait_until(lambda: file.stat().st_size > size)
+        assert node.stop() == 0
+        node.check_files()
+        node.start()
+        wait_until(lambda: not read_last_minutes(node).is_loading)
+        with serving("console", "-b", f"127.0.0.1:{users_port}") as address:
+            yield node, address
+
+
+def read_moments(page, title):
+    return json.loads(page.get_by_role("img", name=title).get_attribute("data-moments"))
+
+
+def find_peak(page, title):
+    """Returns the highest number of a chart, with its position."""
+    texts = [(text.split("\n")[0].removeprefix("at least "), x) for x, _, text, _ in read_moments(page, title)]
+    return max((float(text.removesuffix("/s").replace(",", "")), x) for text, x in texts if text != "no data")
+
+
+def test_an_operator_sees_the_incident_and_the_restart(browser, after_incident):
+    with tab(browser, after_incident[1]) as page:
+        page.goto("/")
+        log_in(page, PLAIN_PASSWORD, "admin")
+        assert find_peak(page, "Lag of all groups")[0] == 4070
+        page.get_by_role("link", name="Day").click()
+        page.wait_for_url("**/?range=day")
+        texts = [each[2] for each in read_moments(page, "Records written")]
+        assert texts[0] == "no data" and sum("broker 1 started" in each for each in texts) == 2
+        expect(page.locator("#behind tbody tr").first).to_have_text("payrollEmpty04,000")
+        page.get_by_role("link", name="payroll").click()
+        page.wait_for_url("**/group?id=payroll&range=day")
+        expect(page.locator("#now-1")).to_have_text("0")
+        assert find_peak(page, "Lag")[0] == 4000
+        page.get_by_role("img", name="Lag").hover(position={"x": 5, "y": 9})
+        expect(page.locator(".pointed").first).to_contain_text("no data")
+        visit(page, "/nodes?range=week")
+        assert any("MB" in each[2] for each in read_moments(page, "Memory"))
+        assert not faults(page)
+
+
+def test_a_restricted_user_sees_no_other_names_or_totals(browser, after_incident):
+    with tab(browser, after_incident[1]) as page:
+        page.goto("/topics?range=day")
+        log_in(page, PLAIN_PASSWORD, PLAIN_USER)
+        for path, title in (("/", "Records written"), ("/topics", "Records written"), ("/groups", "Lag of all groups")):
+            page.goto(f"{path}?range=day")
+            assert 0 < find_peak(page, title)[0] <= 70
+            assert "payroll" not in page.content() and "salaries" not in page.content()
+        assert "need the permission to describe the cluster" in visit(page, "/nodes")
+        expect(page.locator(".plot")).to_have_count(0)
+
+
+def test_the_bundle_has_the_series(after_incident, tmp_path):
+    Commands(after_incident[0].bootstrap).text(f"bundle -o {tmp_path}/bundle.tar.gz")
+    with tarfile.open(tmp_path / "bundle.tar.gz") as archive:
+        for span in ("day", "week"):
+            text = archive.extractfile(f"barnabas-bundle/brokers/1/series-{span}.csv").read().decode()
+            rows = list(csv.DictReader(text.splitlines()))
+            assert sum(float(each["records_written"] or 0) for each in rows) == 4070
+            assert max(float(each["lag"] or 0) for each in rows) == 4070
