@@ -16,11 +16,12 @@ from typing import TYPE_CHECKING, Final
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.api.handlers.fetch_authorization import identify_reader
 from broker.api.handlers.fetch_fast_read import READ_AT_ONCE, TOPIC_ID_VERSION, Result, charge_fetch, read_partitions
+from broker.api.handlers.fetch_sizing import limit_to_link
 from broker.api.handlers.fetch_without_session import Handle, fetch_without_session
 from broker.network.server.outcome import Frame
 from broker.replication.leader.delayed import DelayedFetch
 from broker.replication.leader.fetch_positions import take_positions
-from broker.replication.leader.fetch_reader import READ_COMMITTED, FetchParams, available_bytes
+from broker.replication.leader.fetch_reader import CONSUMER_ID, READ_COMMITTED, FetchParams, available_bytes
 from broker.replication.leader.fetch_sessions import (
     FINAL_EPOCH,
     INITIAL_EPOCH,
@@ -67,6 +68,8 @@ def try_fetch(handle: Handle, read: Read, frame: Frame, context: RequestContext)
             max_bytes = int(min(max_bytes, context.charges.fetch_max_bytes))
     if max_bytes > (limit := node.dynamic_config.config.fetch_max_bytes):
         max_bytes = limit
+    if replica_id == CONSUMER_ID and not context.connection.is_near:
+        max_bytes = limit_to_link(max_bytes, min_bytes, context)
     if min_bytes > max_bytes:  # The fetch would wait for more bytes than its response may have.
         min_bytes = max_bytes
     is_committed, listener = isolation_level == READ_COMMITTED, context.connection.listener_name

@@ -76,6 +76,8 @@ def read_partitions(
             elif remaining_bytes == params.max_bytes or not start_offset <= offset < end_offset:
                 # The first batch is returned whatever the limit (KIP-74), and an offset may be out of range.
                 return None
+            elif context.connection.response_limit is not None:
+                return None  # The general path gives this partition its turn (`fetch_sizing.py`).
         topic, partition = key
         found[replica] = topic, partition, high_watermark, stable_offset, start_offset, size, records
     return found, params.max_bytes - remaining_bytes

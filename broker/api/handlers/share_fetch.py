@@ -12,6 +12,7 @@ from functools import cache
 from typing import Final
 
 from broker.api.handlers.context import HandlerResult, RequestContext
+from broker.api.handlers.fetch_sizing import limit_to_link
 from broker.api.handlers.share_requests import acknowledge, fill_in, has_acknowledgements, member_of
 from broker.environment.deferred import Deferred
 from broker.sharing.acquisition import AcquireParams
@@ -69,7 +70,7 @@ def _refuse_after_wait(max_wait_ms: int) -> Deferred[ShareFetchResponse]:
 
 def _fetch(request: ShareFetchRequest, session: ShareSession, context: RequestContext) -> ShareFetch:
     node = context.node
-    max_bytes = min(request.max_bytes, node.config.fetch_max_bytes)
+    max_bytes = limit_to_link(min(request.max_bytes, node.config.fetch_max_bytes), request.min_bytes, context)
     if context.charges is not None:
         max_bytes = int(min(max_bytes, max(context.charges.fetch_max_bytes, 1)))
     limits = FetchLimits(request.max_records, max_bytes, min(request.min_bytes, max_bytes), request.max_wait_ms)

@@ -5,6 +5,8 @@ delays, and each direction can be cut: bytes then wait, as with TCP retransmissi
 side gives up. When a process dies, its kernel resets its connections. A machine without power is silent, and after its
 restart resets the connections on which it receives data. Data written before a connection is abandoned or its process
 dies still arrives, perhaps late, because the kernel has it (`Life.lingers`).
+
+A *distant* host has a `Link` with a longer delay and a limited rate. Its connections share it, packet by packet.
 """
 
 from __future__ import annotations
@@ -14,8 +16,9 @@ import random
 from collections import deque
 from collections.abc import Callable
 from contextvars import copy_context
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
+from common.tcp_info import TCP_INFO_FIELDS
 from tests.faults.simulation.loop import LIFE, Life, VirtualLoop
 
 SYN_RETRY_S: Final = 1.0
@@ -23,6 +26,14 @@ SYN_TRIES: Final = 60
 FIN: Final = "fin"
 RST: Final = "rst"
 PIECE_BYTES: Final = 64 * 1024
+PACKET_S: Final = 0.01
+"""A packet has the bytes that its link sends in this time. Real sizes would only cost CPU time."""
+
+
+class Link(NamedTuple):
+    round_trip_s: float
+    bytes_per_s: float
+    """In each direction."""
 
 
 class Host:
@@ -83,6 +94,9 @@ class Network:
         self.delay_s = (0.0002, 0.002)
         self.slow: dict[tuple[str, str], float] = {}
         """Additional seconds at most, by direction."""
+        self.distant: dict[str, Link] = {}
+        """By host. Distance is no fault, so `heal` keeps it."""
+        self._busy_until_s: dict[tuple[str, bool], float] = {}
         self.ends: dict[End, None] = {}
         self.messages = 0
         """A checksum of the messages that arrived, with their times and destinations."""
@@ -94,8 +108,19 @@ class Network:
     def delay(self, source: str, target: str) -> float:
         shortest_s, longest_s = self.delay_s
         delay = shortest_s + (longest_s - shortest_s) * self.rng.random()
+        if self.distant and (link := self.link(source, target)):
+            delay += link.round_trip_s / 2
         extra = self.slow.get((source, target)) if self.slow else None
         return delay if extra is None else delay + self.rng.uniform(0, extra)
+
+    def link(self, source: str, target: str) -> Link | None:
+        return None if source == target else self.distant.get(source) or self.distant.get(target)
+
+    def reserve(self, source: str, target: str, duration_s: float) -> float:
+        """Queues a packet on the link between the hosts, and returns when it has passed."""
+        direction = (source, True) if source in self.distant else (target, False)
+        end_s = self._busy_until_s[direction] = max(self.loop.now, self._busy_until_s.get(direction, 0)) + duration_s
+        return end_s
 
     # For the machines.
 
@@ -191,11 +216,34 @@ class Network:
         end.put(RST, urgent=True)
 
 
+class _SocketStatistics:
+    """The part of a socket that reports TCP_INFO."""
+
+    def __init__(self, round_trip_s: float) -> None:
+        self._round_trip_s = round_trip_s
+        self.acked_bytes = 0
+        self.busy_s = 0.0
+
+    def fileno(self) -> int:
+        return -1
+
+    def setsockopt(self, *_: int) -> None:
+        pass
+
+    def getsockopt(self, *_: int) -> bytes:
+        return TCP_INFO_FIELDS.pack(self.acked_bytes, int(self._round_trip_s * 1e6), int(self.busy_s * 1e6))
+
+
 class End(asyncio.Transport):
     """One side of a connection, and the pipe from it to the other."""
 
     def __init__(self, network: Network, life: Life, host: str, peer_host: str, peer_port: int, context: Any) -> None:
-        super().__init__({"peername": (peer_host, peer_port), "sockname": (host, 0)})
+        link = network.link(host, peer_host)
+        self._statistics = link and _SocketStatistics(link.round_trip_s)
+        super().__init__({"peername": (peer_host, peer_port), "sockname": (host, 0), "socket": self._statistics})
+        self._busy_since_s = 0.0
+        self._has_reserved = False
+        """Whether the first item of the queue is a packet that has its turn on the link."""
         self._peer_port = peer_port
         self._network = network
         self.life = life
@@ -296,9 +344,15 @@ class End(asyncio.Transport):
         if urgent:
             self._queue.clear()
             self._queued_bytes = 0
+        if not self._queue:
+            self._busy_since_s = network.loop.now
         due = max(self._last_due, network.loop.now + network.delay(self.host, self._peer_host))
         self._last_due = due
-        self._queue.append((due, item))
+        if network.distant and isinstance(item, bytes) and (link := network.link(self.host, self._peer_host)):
+            size = int(link.bytes_per_s * PACKET_S)
+            self._queue.extend((due, item[start : start + size]) for start in range(0, len(item), size))
+        else:
+            self._queue.append((due, item))
         if isinstance(item, bytes):
             self._queued_bytes += len(item)
             if self._queued_bytes > self._high and not self._is_paused and self.protocol is not None:
@@ -323,6 +377,9 @@ class End(asyncio.Transport):
             is_open = not peer.is_closed and not peer.life.is_dead
             if is_open and not peer._is_reading and self._queue[0][1] != RST:
                 return  # `resume_reading` resumes the delivery.
+            if network.distant and not self._has_reserved and self._wait_for_link():
+                break
+            self._has_reserved = False
             _, item = self._queue.popleft()
             self._sent(item)
             if is_open:
@@ -335,9 +392,23 @@ class End(asyncio.Transport):
                 network.ends.pop(self, None)
         self.schedule()
 
+    def _wait_for_link(self) -> bool:
+        """Delays the first item until it has passed the link. Returns False if there is none."""
+        link = self._network.link(self.host, self._peer_host)
+        if link is not None:
+            _, item = self._queue[0]
+            self._queue[0] = self._network.reserve(self.host, self._peer_host, len(item) / link.bytes_per_s), item
+            self._has_reserved = True
+        return self._has_reserved
+
     def _sent(self, item: bytes | str) -> None:
         if isinstance(item, bytes):
             self._queued_bytes -= len(item)
+            if self._statistics is not None:
+                now_s = self._network.loop.now
+                self._statistics.acked_bytes += len(item)
+                self._statistics.busy_s += now_s - self._busy_since_s
+                self._busy_since_s = now_s
         if self._is_paused and self._queued_bytes <= self._high // 4 and not self.is_closed and not self.life.is_dead:
             self._is_paused = False
             if self.protocol is not None:

@@ -67,6 +67,7 @@ NOT_SHOWN = {
     "barnabas.scrub.interval.ms": "is for the scrubber: tests/faults/repair/test_holes.py",
     "barnabas.scrub.max.bytes.per.second": "is for the scrubber: tests/faults/repair/test_holes.py",
     "barnabas.lag.stuck.ms": "is for groups: tests/features/doctor/test_time_lag.py",
+    "barnabas.fetch.link.sizing.enable": "needs a slow link: tests/faults/simulation/test_distant_consumers.py",
     "barnabas.impaired.failover.enable": "is for clusters: tests/faults/impaired/test_handover.py",
     "barnabas.topic.accepted": "is read by doctor: tests/features/setup/test_durability.py",
     "barnabas.topic.min.replicas": "is for clusters: tests/features/setup/test_durability.py",

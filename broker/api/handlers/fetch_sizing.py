@@ -1,0 +1,47 @@
+"""Applies the limit of a distant consumer's link (`broker/network/server/response_limit.py`) to its fetches."""
+
+from __future__ import annotations
+
+from broker.api.handlers.context import RequestContext
+from broker.network.server.response_limit import ResponseLimit, is_near
+from broker.replication.leader.fetch_sessions import FetchContext
+from broker.replication.leader.session_state import FetchPartition, PartitionResponses
+from protocol.errors import ErrorCode
+
+
+def limit_to_link(max_bytes: int, min_bytes: int, context: RequestContext) -> int:
+    """Returns the most bytes for this response. The consumer's own minimum stays within reach of whole batches."""
+    connection = context.connection
+    if connection.is_near or not context.node.config.barnabas_fetch_link_sizing_enable:
+        connection.response_limit = None
+        return max_bytes
+    info = connection.read_tcp_info()
+    if info is None or is_near(info):
+        connection.is_near, connection.response_limit = True, None
+        return max_bytes
+    limit = connection.response_limit = connection.response_limit or ResponseLimit(info)
+    limit.update(info)
+    return min(max_bytes, max(limit.max_bytes, 2 * min_bytes))
+
+
+class RoundRobinFetchContext(FetchContext):
+    """Reads first the partitions that have waited longest, as a session does. A consumer without one may always name
+    its partitions in the same order, because it expects room for all. The response keeps that order."""
+
+    __slots__ = ("_limit", "_whole")
+
+    def __init__(self, whole: FetchContext, limit: ResponseLimit) -> None:
+        super().__init__(whole.partitions, whole.error)
+        self._whole = whole
+        self._limit = limit
+
+    def begin_read(self) -> list[FetchPartition]:
+        # A new partition comes last, because clients leave one out while they still have its records.
+        places = self._limit.read_order
+        return sorted(self.partitions, key=lambda each: places.get(each.key, len(places)))
+
+    def finish(self, responses: PartitionResponses) -> tuple[ErrorCode, int, PartitionResponses]:
+        served_last = sorted(responses, key=lambda pair: bool(pair[1].records))
+        self._limit.read_order = {each.key: place for place, (each, _) in enumerate(served_last)}
+        places = {each.key: place for place, each in enumerate(self.partitions)}
+        return self._whole.finish(sorted(responses, key=lambda pair: places[pair[0].key]))

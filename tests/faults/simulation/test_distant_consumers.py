@@ -1,0 +1,78 @@
+"""A consumer's responses fit its link."""
+
+import asyncio
+import socket
+import sys
+
+import pytest
+
+from broker.metadata.image import ResourceType
+from common.tcp_info import read_tcp_info
+from tests.faults.simulation.distant_cluster import CONSUMER_HOST, DistantCluster, DistantConsumer
+from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="TCP_INFO needs Linux")
+
+
+def read(partitions, link, until, settings=None, **options):
+    cluster, consumers = DistantCluster(1, {}), []
+
+    async def test():
+        await cluster.fill(partitions)
+        if settings:
+            await cluster.configure(ResourceType.BROKER, "", settings)
+        cluster.move_away(CONSUMER_HOST, *link)
+        consumers.append(consumer := DistantConsumer(cluster, **options))
+        await asyncio.wait_for(consumer.read(lambda: until(consumer) or consumer.timeouts), 120)
+
+    cluster.run(test)
+    return consumers[0]
+
+
+@pytest.mark.parametrize("has_session", [False, True])
+def test_every_partition_gets_its_turn_even_with_a_batch_above_the_limit(has_session):
+    partitions = [[30_000] * 30] * 3 + [[600_000]]
+    consumer = read(partitions, (0.1, 1), lambda each: all(each.offsets), has_session=has_session)
+    assert not consumer.timeouts and len(consumer.response_sizes) <= len(partitions) + 1
+
+
+def test_without_the_setting_the_same_response_times_out():
+    settings = {"barnabas.fetch.link.sizing.enable": "false"}
+    assert read([[300_000] * 3] * 3, (0.1, 1), lambda each: any(each.offsets), settings).timeouts
+
+
+@pytest.mark.parametrize(("round_trip_s", "responses"), [(0.001, 1), (0.1, 3)])
+def test_a_fast_link_soon_has_no_limit_and_a_near_one_never(round_trip_s, responses):
+    consumer = read([[100_000] * 10] * 6, (round_trip_s, 1000), lambda each: each.offsets == [10] * 6)
+    assert len(consumer.response_sizes) == responses
+
+
+def test_the_consumers_own_minimum_holds():
+    consumer = read([[100_000] * 10], (0.1, 10), lambda each: each.response_sizes, min_bytes=400_000)
+    assert consumer.response_sizes[0] >= 400_000
+
+
+def test_the_limit_follows_a_link_that_gets_slower():
+    cluster = DistantCluster(1, {})
+
+    async def test():
+        await cluster.fill([[50_000] * 40] * 4)
+        consumer = DistantConsumer(cluster)
+
+        def slow_down():
+            cluster.move_away(CONSUMER_HOST, 0.05, 8 / 2 ** len(consumer.response_sizes))
+            return len(consumer.response_sizes) == 6 or consumer.timeouts
+
+        await consumer.read(until=slow_down)
+        assert not consumer.timeouts
+
+    cluster.run(test)
+
+
+def test_the_kernel_has_the_fields_where_they_are_read():
+    with socket.create_server(("127.0.0.1", 0)) as server, socket.create_connection(server.getsockname()):
+        with server.accept()[0] as accepted:
+            accepted.sendall(bytes(5000))
+            wait_until(lambda: read_tcp_info(accepted).acked_bytes == 5000)
+            assert read_tcp_info(accepted).round_trip_s > 0
+        assert read_tcp_info(accepted) is None
