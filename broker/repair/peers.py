@@ -209,8 +209,7 @@ class Peers:
         )
         await asyncio.sleep(quota.wait_s)
         try:
-            async with asyncio.timeout(TIMEOUT_S):
-                response = await self._connections[broker_id].send(request)
+            response = await self._connections[broker_id].send(request, timeout_s=TIMEOUT_S)
         except (OSError, ApiError, UnsupportedVersionError) as error:
             raise NoSourceError(str(error) or "no response") from None
         assert isinstance(response, FetchResponse)

@@ -3,10 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from broker.metadata.registrations import Endpoint
+from broker.replication.follower.fetch_sizes import FetchSizes
+from broker.replication.replica import Replica
 from protocol.schema import Message
+
+if TYPE_CHECKING:
+    from broker.replication.follower.state_machine import FetchState
 
 
 class FetchSettings(NamedTuple):
@@ -16,15 +21,28 @@ class FetchSettings(NamedTuple):
     min_bytes: int
     max_bytes: int
     """How much of one partition a response may hold."""
+    backlog_max_bytes: int
+    """The same for a replica with a backlog."""
     response_max_bytes: int
     backoff_max_s: float
+
+
+class FetcherId(NamedTuple):
+    leader_id: int
+    number: int
+    """Below num.replica.fetchers."""
+    is_for_backlogs: bool = False
+
+    @property
+    def label(self) -> str:
+        return f"{self.number}-backlog" if self.is_for_backlogs else str(self.number)
 
 
 class LeaderConnection(Protocol):
     """A connection to a leader that is made when it is needed, such as `network.peer.Peer`."""
 
-    async def send(self, request: Message) -> Message:
-        """Returns the response. Raises OSError if there is none."""
+    async def send(self, request: Message, *, timeout_s: float | None = None) -> Message:
+        """Returns the response. Raises OSError if there is none. The timeout limits only silence."""
         ...
 
     def send_now(self, request: Message, on_response: Callable[[Message | OSError], None]) -> bool:
@@ -45,3 +63,6 @@ class LeaderAccess(Protocol):
     broker_epoch: Callable[[], int]
     endpoint_of: EndpointOf
     connect: Connect
+    sizes: FetchSizes
+
+    def hand_over(self, replica: Replica, state: FetchState) -> None: ...

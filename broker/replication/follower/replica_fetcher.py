@@ -26,7 +26,7 @@ from broker.metadata.registrations import Endpoint
 from broker.replication.follower.copied_producers import CopiedProducers
 from broker.replication.follower.fast_path import FastFetchLoop
 from broker.replication.follower.host import FollowerHost
-from broker.replication.follower.leader_connection import LeaderAccess, LeaderConnection
+from broker.replication.follower.leader_connection import FetcherId, LeaderAccess, LeaderConnection
 from broker.replication.follower.state_machine import (
     FetchAction,
     FetcherStateMachine,
@@ -63,15 +63,17 @@ SYNC_WAIT_S: Final = 1.0
 
 
 class ReplicaFetcher:
-    def __init__(self, manager: FollowerHost, fetchers: LeaderAccess, leader_id: int, number: int) -> None:
+    def __init__(self, manager: FollowerHost, fetchers: LeaderAccess, fetcher_id: FetcherId) -> None:
         self._fetchers = fetchers
         self._manager = manager
         self._clock = manager.clock
         self._settings = fetchers.settings
-        self.leader_id = leader_id
-        self.number = number
+        self.leader_id = fetcher_id.leader_id
+        self.id = fetcher_id
         self._quota = manager.quotas.follower
-        self.machine = FetcherStateMachine(self._settings.max_bytes, self._settings.backoff_max_s, self._quota)
+        self.machine = FetcherStateMachine(
+            fetchers.sizes, self._settings.backoff_max_s, self._quota, is_for_backlogs=fetcher_id.is_for_backlogs
+        )
         self._loop = asyncio.get_running_loop()
         self._connection: LeaderConnection | None = None
         self._endpoint: Endpoint | None = None
@@ -86,13 +88,14 @@ class ReplicaFetcher:
         self._asking: FetchRequest | None = None
         self._is_interrupted = False
         self._is_closing = False
+        self._has_copied_backlog = False
         self._idle: asyncio.Future[None] | None = None
         self._remote_lookups: dict[FetchState, asyncio.Task[None]] = {}
         """They run beside the fetch loop, so that a slow object store delays no other partition."""
         self._task = self._loop.create_task(self._run(), name=str(self))
 
     def __str__(self) -> str:
-        return f"ReplicaFetcher-{self.number}-{self.leader_id}"
+        return f"ReplicaFetcher-{self.id.label}-{self.leader_id}"
 
     @property
     def fetches(self) -> int:
@@ -102,10 +105,17 @@ class ReplicaFetcher:
 
     def add(self, replica: Replica) -> None:
         if self.machine.add(replica, replica.state.leader_epoch, is_in_sync=replica.state.is_follower_in_isr):
-            self._last_came_s = self._clock.monotonic()
-            if replica.settings.is_synced:
-                self._manager.request_flush(replica)
-            self._wake()
+            self._on_added(replica)
+
+    def adopt(self, state: FetchState) -> None:
+        self.machine.adopt(state)
+        self._on_added(_replica(state))
+
+    def _on_added(self, replica: Replica) -> None:
+        self._last_came_s = self._clock.monotonic()
+        if replica.settings.is_synced:
+            self._manager.request_flush(replica)
+        self._wake()
 
     def remove(self, replica: Replica) -> None:
         self.machine.remove((replica.topic_id, replica.topic_partition.partition))
@@ -190,6 +200,7 @@ class ReplicaFetcher:
         if states:
             await self._look_up(states)
             return
+        self._hand_over_misplaced()
         await self._until_synced()
         request = machine.next_fetch(self._clock.monotonic())
         if request is None:
@@ -205,6 +216,10 @@ class ReplicaFetcher:
         if self._copied_producers.due:
             await self._copied_producers.forget_expired(self._connect())
 
+    def _hand_over_misplaced(self) -> None:
+        for state in self.machine.misplaced():
+            self._fetchers.hand_over(_replica(state), state)
+
     async def _pause(self, pause_s: float | None) -> None:
         """Waits until a partition is added, the time is up, or the pause of a partition is over."""
         due_s = self.machine.next_due_s()
@@ -219,7 +234,8 @@ class ReplicaFetcher:
     async def _until_synced(self) -> None:
         """Waits for the syncs that must precede the next fetch. Other partitions wait too instead of being fetched
         separately, because logs are synced together and usually quickly."""
-        end_s = self._clock.monotonic() + SYNC_WAIT_S
+        start_s = self._clock.monotonic()
+        end_s = start_s + SYNC_WAIT_S
         for state in self.machine.unsynced:
             replica = _replica(state)
             if not replica.settings.is_synced:
@@ -228,6 +244,9 @@ class ReplicaFetcher:
                 self._manager.request_flush(replica)
         while self.machine.awaits_sync and (left_s := end_s - self._clock.monotonic()) > 0:
             await self._pause(left_s)
+        if self._has_copied_backlog:
+            self._has_copied_backlog = False
+            self._fetchers.sizes.on_backlog_synced(self._clock.monotonic() - start_s)
 
     # Requests to the leader.
 
@@ -238,7 +257,7 @@ class ReplicaFetcher:
         if self._connection is None or endpoint != self._endpoint:
             if self._connection is not None:
                 self._connection.close()
-            client_id = f"broker-{self._settings.broker_id}-fetcher-{self.number}"
+            client_id = f"broker-{self._settings.broker_id}-fetcher-{self.id.label}"
             self._connection, self._endpoint = self._fetchers.connect(endpoint, client_id), endpoint
         return self._connection
 
@@ -428,6 +447,8 @@ class ReplicaFetcher:
             self._quota.record_of(replica.topic_partition, len(records or b""))
             replica.learn(data.high_watermark, data.log_start_offset)
             machine.appended(state, data.high_watermark, self._clock.monotonic(), is_cut_short=is_cut_short)
+            if records and self.id.is_for_backlogs and state.has_backlog:
+                self._has_copied_backlog = True
             self._copied_producers.on_append(replica, first_offset, data.high_watermark, state.leader_epoch)
 
     async def _append_records(self, state: FetchState, records: Any) -> bool:

@@ -20,6 +20,9 @@ a follower fetches from `own_end_offset`: with flush.messages=1, not beyond its 
 Producers wait for the *awaited* partitions: those in the ISR, or about to join it. So a fetch waits only for their
 syncs, and lists them first. The others leave the session while they are being synced, and have a share of each request.
 
+A partition with a *backlog* moves to the state machine of a second connection (`misplaced`, `adopt`), and returns once
+it has reached the leader's high watermark. So it joins the ISR on the first connection.
+
 After a crash, a tail that recovery could not confirm is fetched again first (storage/damage/unconfirmed_tail.py).
 
 Counterpart: AbstractFetcherThread, PartitionFetchState, OffsetTruncationState.
@@ -34,6 +37,7 @@ from typing import Final, NamedTuple, Protocol
 import msgspec
 
 from broker.environment.time_slicing import group_by
+from broker.replication.follower.fetch_sizes import FetchSizes
 from broker.replication.leader.fetch_sessions import INITIAL_EPOCH, NO_SESSION, next_epoch
 from broker.replication.partition import DISK_FULL_MAX_BYTES
 from common.backoff import exponential_delay
@@ -249,6 +253,7 @@ class FetchState:
         "cut",
         "failing_since_s",
         "failures",
+        "had_backlog",
         "has_matched",
         "is_awaited",
         "is_disk_full",
@@ -275,6 +280,8 @@ class FetchState:
         self.cut: Truncation | None = None
         self.lag: int | None = None
         """How far the log was behind the leader's high watermark with the last response."""
+        self.had_backlog = False
+        """Whether the last response was a part of a backlog. The next one has all that was written meanwhile."""
         self.has_matched = False
         """Whether the leader has accepted the log's end since the last truncation."""
         self.is_returning = False
@@ -318,6 +325,11 @@ class FetchState:
         return self.lag is None or self.lag > 0
 
     @property
+    def has_backlog(self) -> bool:
+        """Whether the next response may be large, and no producer waits for it. A tail comes with all that follows."""
+        return not self.is_awaited and (bool(self.lag) or self.unconfirmed is not None)
+
+    @property
     def needs_recovery(self) -> bool:
         return self.failures > 0 or self.phase is FetchPhase.FENCED
 
@@ -333,9 +345,17 @@ class FetchAction(Enum):
 
 
 class FetcherStateMachine:
-    def __init__(self, max_bytes: int, backoff_max_s: float, throttle: FollowerQuota | None = None) -> None:
-        """`max_bytes` limits one partition in a response. `backoff_max_s` is the longest pause after an error."""
-        self._max_bytes = max_bytes
+    def __init__(
+        self,
+        sizes: FetchSizes,
+        backoff_max_s: float,
+        throttle: FollowerQuota | None = None,
+        *,
+        is_for_backlogs: bool = False,
+    ) -> None:
+        """`backoff_max_s` is the longest pause after an error."""
+        self._sizes = sizes
+        self._is_for_backlogs = is_for_backlogs
         self._backoff_max_s = backoff_max_s
         self._throttle = throttle
         self._states: dict[FetchKey, FetchState] = {}
@@ -375,19 +395,40 @@ class FetcherStateMachine:
     def add(self, replica: Follower, leader_epoch: int, *, is_in_sync: bool = False) -> bool:
         """Fetches the replica from now on. Returns False if it is fetched in this epoch already. A throttle must not
         delay the first fetch of a replica that `is_in_sync`, because producers wait for it."""
-        key = (replica.topic_id, replica.topic_partition.partition)
-        known = self._states.get(key)
-        if known is not None and known.replica is replica and known.leader_epoch == leader_epoch:
+        if self.has(replica, leader_epoch):
             return False
+        state = FetchState(replica, leader_epoch, is_awaited=is_in_sync)
+        state.is_returning = not is_in_sync
+        self.adopt(state)
+        return True
+
+    def has(self, replica: Follower, leader_epoch: int) -> bool:
+        known = self._states.get((replica.topic_id, replica.topic_partition.partition))
+        return known is not None and known.replica is replica and known.leader_epoch == leader_epoch
+
+    def adopt(self, state: FetchState) -> None:
+        """Continues with a partition that is new, or that another state machine has removed."""
+        key = state.key
         self.remove(key)
-        state = self._states[key] = FetchState(replica, leader_epoch, is_awaited=is_in_sync)
+        self._states[key] = state
         if key in self.session.asked:
             self._reentering.add(key)
-        if not is_in_sync:
-            state.is_returning = True
+        if state.is_lagging and not state.is_awaited:
             self._lagging[key] = None
+        if state.failures:
+            self._pausing[key] = None
+        if self._is_for_backlogs and not state.is_synced:
+            self._unsynced[key] = None
         self._touch(state)
-        return True
+
+    def misplaced(self) -> list[FetchState]:
+        """Returns the partitions that belong on the other connection. Move them only between two requests, or the
+        leader could get an older offset after a newer one."""
+        return [
+            state
+            for state in map(self._states.get, self._changed)
+            if state is not None and state.has_backlog != self._is_for_backlogs and state.phase is FetchPhase.FETCHING
+        ]
 
     def remove(self, key: FetchKey) -> None:
         if self._states.pop(key, None) is not None:
@@ -527,12 +568,22 @@ class FetcherStateMachine:
         return True
 
     def _ask(self, state: FetchState) -> PartitionRequest:
-        log = state.replica.log
         state.is_awaited |= state.lag == 0
-        # More than a segment holds could not be appended at once.
-        max_bytes = DISK_FULL_MAX_BYTES if state.is_disk_full else min(self._max_bytes, log.config.segment_bytes) or 1
+        max_bytes = self._max_bytes(state)
         start_offset = state.replica.reported_log_start_offset
         return PartitionRequest(state.offset, state.leader_epoch, state.last_fetched_epoch, start_offset, max_bytes)
+
+    def _max_bytes(self, state: FetchState) -> int:
+        if state.is_disk_full:
+            return DISK_FULL_MAX_BYTES
+        if state.lag or state.had_backlog:
+            size = self._sizes.backlog_bytes(state.replica.topic_partition.topic, len(self) if state.lag else 1)
+        elif state.lag is None and not state.is_awaited and state.unconfirmed is None:
+            size = self._sizes.first_bytes
+        else:
+            size = self._sizes.in_sync_bytes
+        # More than a segment holds could not be appended at once.
+        return min(size, state.replica.log.config.segment_bytes) or 1
 
     # The fast path. The general one can take over after each of these steps.
 
@@ -551,6 +602,7 @@ class FetcherStateMachine:
             or data.high_watermark > state.offset
             or state.failures
             or state.lag != 0
+            or state.had_backlog
             or key not in self.session.asked
         ):
             return None
@@ -641,8 +693,7 @@ class FetcherStateMachine:
         log = state.replica.log
         has_grown = log.log_end_offset != state.offset
         state.is_awaited = high_watermark <= (log.log_end_offset if state.is_awaited else state.offset)
-        if state.is_disk_full:
-            self._changed[state.key] = None
+        state.had_backlog = bool(state.lag)
         state.resume()
         state.has_matched = True
         self._set_lag(state, high_watermark)
@@ -653,7 +704,13 @@ class FetcherStateMachine:
         asked = self.session.asked.get(state.key)
         if has_grown:
             self._states[state.key] = self._states.pop(state.key)
-        if has_grown or asked is None or asked.log_start_offset != state.replica.reported_log_start_offset:
+        if (
+            has_grown
+            or asked is None
+            or asked.log_start_offset != state.replica.reported_log_start_offset
+            or asked.max_bytes != self._max_bytes(state)
+            or state.has_backlog != self._is_for_backlogs
+        ):
             self._changed[state.key] = None
         if not state.is_synced:
             self._unsynced[state.key] = None

@@ -4,7 +4,8 @@ Partitions are read in order until the response is full. The first one with data
 of the limits (KIP-74), so a client always makes progress. Consumers read up to the high watermark or, with
 read_committed, up to the last stable offset, and get the aborted transactions below it. Followers read to the log end
 offset, and their fetch offset acknowledges everything before it. A follower's partitions outside the ISR get at most
-half of a response, so that their backlog does not delay the records that producers wait for.
+half of a response, or one partition's limit if that leaves room, so that their backlog does not displace the records
+that producers wait for.
 
 A fetch with a last fetched epoch learns where the logs diverged (KIP-595), and a client learns whether its leader epoch
 is too old or too new (KIP-320). Only indexes are read here; responses hold file ranges. If an index is not in memory, a
@@ -168,7 +169,7 @@ def read_all(
                 found = manager.replica_to_read(requested)  # raises the reason if there is none
             replica, budget = found, min(requested.max_bytes, remaining_bytes)
             is_backlog = params.replica_id >= 0 and params.replica_id not in replica.state.maximal_isr
-            if is_backlog:
+            if is_backlog and (result.size or requested.max_bytes >= params.max_bytes):
                 budget = min(budget, max(0, result.backlog_bytes))
             data, size = _read(manager, replica, params, requested, budget, min_one_batch, is_first_read, wait)
             if is_backlog:

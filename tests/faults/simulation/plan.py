@@ -180,6 +180,9 @@ MACHINE_FAULTS: Final = (
     "kill_host", "kill_host", "isolate", "one_way", "kill_leader", "kill_controller", "crash_at_step", "reassign",
 )  # fmt: skip
 MACHINE_FLOOR: Final = {"acknowledged": 50, "faults": 1}
+DISTANCE: Final = range(17_000_000, 18_000_000)
+"""These seeds have no `Plan`: see distance_world.py."""
+DISTANCE_FLOOR: Final = {"acknowledged": 50, "faults": 1}
 CLIENTS_PORT: Final = 9092
 REPLICATION_PORT: Final = 9094
 SYNC_FAULTS: Final = (*("fail_sync",) * 5, "kill_leader", "isolate")
@@ -473,6 +476,8 @@ def counts_for(seed: int) -> dict[str, int]:
         return BACKLOG_FLOOR
     if seed in IMPAIRED:
         return IMPAIRED_FLOOR
+    if seed in DISTANCE:
+        return DISTANCE_FLOOR
     if seed in POWER:
         return POWER_FLOOR
     if seed in BACKUPS:

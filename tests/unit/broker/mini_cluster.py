@@ -156,9 +156,9 @@ class _Link:
         self._endpoint = endpoint
         self._link = link
 
-    async def send(self, request: Message) -> Message:
+    async def send(self, request: Message, **options: Any) -> Message:
         self._check()
-        response = await self._link.send(request)
+        response = await self._link.send(request, **options)
         self._check()
         return response
 

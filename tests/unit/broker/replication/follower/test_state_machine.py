@@ -9,6 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from broker.replication.follower import state_machine
+from broker.replication.follower.fetch_sizes import FetchSizes
 from broker.replication.follower.state_machine import (
     FIRST_BACKOFF_S,
     NAMED_AT_ONCE,
@@ -92,7 +93,9 @@ class FakeReplica:
 
 
 def made(*replicas: FakeReplica, leader_epoch: int = 5) -> FetcherStateMachine:
-    fetcher = FetcherStateMachine(MAX_BYTES, BACKOFF_MAX_S)
+    sizes = FetchSizes(MAX_BYTES, MAX_BYTES, lambda _: False)
+    sizes.first_bytes = MAX_BYTES  # A new size would be a change to list.
+    fetcher = FetcherStateMachine(sizes, BACKOFF_MAX_S)
     for replica in replicas:
         assert fetcher.add(replica, leader_epoch)
     return fetcher
@@ -221,6 +224,22 @@ def test_a_fetch_waits_only_for_the_syncs_that_producers_wait_for() -> None:
     assert asked(fetcher.next_fetch(0.0))[behind.key].fetch_offset == 1
 
 
+def test_a_partition_is_on_the_second_connection_only_while_it_has_a_backlog() -> None:
+    replica, sizes = FakeReplica(), FetchSizes(100_000, 800_000, lambda _: False)
+    sizes.on_backlog_synced(0.0)
+    first, second = (FetcherStateMachine(sizes, BACKOFF_MAX_S, is_for_backlogs=each) for each in (False, True))
+    first.add(replica, 5)
+    fetcher, other, rounds = first, second, []
+    for _ in range(5):
+        rounds.append((fetcher is second, asked(fetcher.next_fetch(0.0))[replica.key].partition_max_bytes))
+        append_to(fetcher, [replica], high_watermark=3)
+        for state in fetcher.misplaced():
+            fetcher.remove(state.key)
+            other.adopt(state)
+            fetcher, other = other, fetcher
+    assert rounds == [(False, 16_384), (True, 200_000), (True, 200_000), (False, 200_000), (False, 100_000)]
+
+
 def test_a_partition_is_awaited_from_its_fetch_at_the_high_watermark_until_it_falls_behind() -> None:
     replica = FakeReplica()
     fetcher = made(replica)
@@ -284,7 +303,7 @@ def test_the_first_request_names_all_partitions_and_later_ones_only_changes() ->
         assert verdict is FetchAction.APPEND
         if state.replica is two:
             two.log.epochs.append(4)
-        fetcher.appended(state, 9, 0.0)
+        fetcher.appended(state, 1, 0.0)
     second = fetcher.next_fetch(0.0)
     assert second is not None and (second.session_id, second.session_epoch) == (7, 1)
     assert {key: (each.fetch_offset, each.last_fetched_epoch) for key, each in asked(second).items()} == {
@@ -676,7 +695,7 @@ class FakeThrottle:
 def test_a_lagging_throttled_partition_is_skipped_until_the_quota_allows_it() -> None:
     lagging, in_sync, free = FakeReplica(1), FakeReplica(1, partition=1), FakeReplica(1, partition=2)
     throttle = FakeThrottle(lagging, in_sync)
-    fetcher = FetcherStateMachine(MAX_BYTES, BACKOFF_MAX_S, throttle)
+    fetcher = FetcherStateMachine(FetchSizes(MAX_BYTES, MAX_BYTES, lambda _: False), BACKOFF_MAX_S, throttle)
     for replica in (lagging, in_sync, free):
         fetcher.add(replica, 5)
     assert set(asked(fetcher.next_fetch(0.0))) == {lagging.key, in_sync.key, free.key}
@@ -701,7 +720,7 @@ def test_a_partition_of_which_nothing_is_known_yet_is_held_back_too() -> None:
     replica = FakeReplica(1)
     throttle = FakeThrottle(replica)
     throttle.wait_s = 0.5
-    fetcher = FetcherStateMachine(MAX_BYTES, BACKOFF_MAX_S, throttle)
+    fetcher = FetcherStateMachine(FetchSizes(MAX_BYTES, MAX_BYTES, lambda _: False), BACKOFF_MAX_S, throttle)
     fetcher.add(replica, 5)
     assert fetcher.next_fetch(0.0) is None
     throttle.wait_s = 0.0

@@ -1,0 +1,40 @@
+"""How many bytes of one partition a follower asks for. Pure.
+
+A backlog is copied at one fetch per round trip, so a distant leader needs large fetches. But the syncs of producers
+wait for the same disk, so the size grows only while the backlog's syncs are quick.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+BACKLOG_BYTES_MAX: Final = 8 << 20
+FIRST_FETCH_BYTES: Final = 16 << 10
+QUICK_SYNC_S: Final = 0.05
+
+
+class FetchSizes:
+    def __init__(self, in_sync_bytes: int, backlog_bytes_max: int, is_throttled: Callable[[str], bool]) -> None:
+        """`is_throttled` says whether a topic has throttled replicas on any broker."""
+        self.in_sync_bytes = in_sync_bytes
+        self.first_bytes = min(in_sync_bytes, FIRST_FETCH_BYTES)
+        """For a replica outside the ISR, until a response shows whether it has a backlog."""
+        self._backlog_bytes = in_sync_bytes
+        self._backlog_bytes_max = backlog_bytes_max
+        self._is_throttled = is_throttled
+
+    def backlog_bytes(self, topic: str, partitions: int) -> int:
+        """That many partitions share a fetch, so that a short backlog does not wait long for its turn."""
+        # A quota is charged after the read, and forgets it within seconds. So large reads would exceed a low rate.
+        return (
+            self.in_sync_bytes
+            if self._is_throttled(topic)
+            else max(self._backlog_bytes // partitions, self.in_sync_bytes)
+        )
+
+    def on_backlog_synced(self, waited_s: float) -> None:
+        if waited_s > QUICK_SYNC_S:
+            self._backlog_bytes = max(self._backlog_bytes // 2, self.in_sync_bytes)
+        else:
+            self._backlog_bytes = min(self._backlog_bytes * 2, self._backlog_bytes_max)
