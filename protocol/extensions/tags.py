@@ -38,6 +38,7 @@ class Tag(IntEnum):
     OBSERVER_EPOCH = 10_042
     GROUP_BACKLOGS = 10_060
     WATCHED_GROUPS = 10_061
+    SYNCED_MARKERS = 10_080
 
 
 def set_tag(message: Message, tag: Tag, value: bytes = b"") -> None:

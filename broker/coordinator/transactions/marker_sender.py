@@ -19,7 +19,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence, Set
 from enum import Enum
 from itertools import repeat
 from typing import TYPE_CHECKING, Final, Protocol
@@ -34,7 +34,8 @@ from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import MetadataImage
 from broker.metadata.publishers import LoaderManifest
 from broker.metadata.registrations import Endpoint
-from protocol.errors import ErrorCode
+from protocol.errors import DecodeError, ErrorCode
+from protocol.extensions.tags import Tag, decode_tag
 from protocol.ids import TopicPartition, by_topic
 from protocol.messages.write_txn_markers import WriteTxnMarkersRequest, WriteTxnMarkersResponse
 from protocol.schema import UnsupportedVersionError
@@ -117,6 +118,13 @@ def errors_of(response: WriteTxnMarkersResponse) -> MarkerErrors:
         for topic in marker.topics
         for partition in topic.partitions
     }
+
+
+def _synced_partitions(response: WriteTxnMarkersResponse) -> Set[TopicPartition]:
+    try:
+        return decode_tag(response, Tag.SYNCED_MARKERS, set[TopicPartition]) or set()
+    except DecodeError:
+        return set()
 
 
 def _code(number: int) -> ErrorCode:
@@ -287,12 +295,14 @@ class MarkerSender:
                 wanted.append(entry)
         return wanted
 
-    def on_response(self, entries: Iterable[MarkerEntry], errors: MarkerErrors) -> None:
+    def on_response(
+        self, entries: Iterable[MarkerEntry], errors: MarkerErrors, synced: Set[TopicPartition] = frozenset()
+    ) -> None:
         for entry in entries:
             if not entry.pending.is_cancelled:
-                self._handle_errors(entry, errors)
+                self._handle_errors(entry, errors, synced)
 
-    def _handle_errors(self, entry: MarkerEntry, errors: MarkerErrors) -> None:
+    def _handle_errors(self, entry: MarkerEntry, errors: MarkerErrors, synced: Set[TopicPartition]) -> None:
         pending = entry.pending
         written: set[TopicPartition] = set()
         again: list[TopicPartition] = []
@@ -309,6 +319,7 @@ class MarkerSender:
             else:
                 logger.debug("%s has to be sent to %s again: %s", pending, partition, error.name)
                 again.append(partition)
+        pending.synced_partitions |= written & synced
         pending.written(written)
         if again:
             self._send_later([MarkerEntry(pending, again)])
@@ -397,4 +408,4 @@ class _MarkerQueue:
             self._sender.failed(entries)
         else:
             assert isinstance(response, WriteTxnMarkersResponse)
-            self._sender.on_response(entries, errors_of(response))
+            self._sender.on_response(entries, errors_of(response), _synced_partitions(response))

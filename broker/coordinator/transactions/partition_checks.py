@@ -2,7 +2,8 @@
 
 Where no second replica protects a transaction, the disk does. The order of the syncs makes it whole or absent after a
 power failure: records and offsets, the decision, the markers, the completion. The flusher combines the syncs of
-concurrent transactions.
+concurrent transactions. A step is skipped only if a leader's recovery point shows that its sync has happened. Settings
+are no evidence: they differ between nodes, and may change during a transaction.
 """
 
 from __future__ import annotations
@@ -60,6 +61,14 @@ class PartitionChecks:
         is_synced = self._is_synced
         return is_synced is not None and (
             is_synced(TRANSACTION_STATE_TOPIC) or any(map(is_synced, {each.topic for each in partitions}))
+        )
+
+    def is_synced_and_replicated(self, partition: TopicPartition) -> bool:
+        replica = self._replicas.by_name.get(partition)
+        return (
+            replica is not None
+            and replica.has_synced_committed
+            and not (replica.state.is_single or replica.is_high_watermark_behind)
         )
 
     def surviving_end(self, partition: TopicPartition) -> int:

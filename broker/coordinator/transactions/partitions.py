@@ -26,6 +26,10 @@ class Partitions(Protocol):
         """Whether a transaction over these partitions has to be synced."""
         ...
 
+    def is_synced_and_replicated(self, partition: TopicPartition) -> bool:
+        """Whether this broker leads the partition, has followers, and has all its committed records on disk."""
+        ...
+
     def surviving_end(self, partition: TopicPartition) -> int:
         """Returns where a log that this broker leads continued after its last loss, or 0."""
         ...

@@ -27,6 +27,7 @@ from broker.replication.replica import ACKS_ALL, Replica
 from broker.replication.replica_manager import ReplicaManager
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
 from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.tags import Tag, encode_tag
 from protocol.ids import TopicPartition
 from protocol.messages.write_txn_markers import WriteTxnMarkersRequest, WriteTxnMarkersResponse
 from protocol.records.batch import NO_PRODUCER_EPOCH
@@ -58,7 +59,15 @@ class TransactionMarkers:
         self._timeout_ms = timeout_ms
 
     def write(self, request: WriteTxnMarkersRequest) -> ResultOrFuture[WriteTxnMarkersResponse]:
-        return map_result(self.write_markers(list(_requested_markers(request))), _response_of)
+        return map_result(self.write_markers(list(_requested_markers(request))), self._respond)
+
+    def _respond(self, errors: MarkerErrors) -> WriteTxnMarkersResponse:
+        """Names the synced partitions, so that the coordinator need not ask for their syncs."""
+        response = _response_of(errors)
+        written = (self._replicas.by_name.get(partition) for (_, partition), error in errors.items() if not error)
+        if synced := {each.topic_partition for each in written if each is not None and each.has_synced_committed}:
+            encode_tag(response, Tag.SYNCED_MARKERS, sorted(synced))
+        return response
 
     def write_markers(self, markers: Sequence[PartitionMarker]) -> ResultOrFuture[MarkerErrors]:
         """Writes markers, in order within each partition. The result follows when all are committed or have failed."""

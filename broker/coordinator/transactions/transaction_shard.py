@@ -273,7 +273,8 @@ class TransactionShard:
         client_version: int,
         now_ms: int,
     ) -> CoordinatorResult[ErrorCode]:
-        if self._is_busy(transactional_id):
+        """The coordinator withholds the reply while the last completion is not synced."""
+        if self.recovery.is_pending(transactional_id):
             return CoordinatorResult(_BUSY, saw=())
         decision = add_partitions(self.transactions.get(transactional_id), producer, partitions, client_version, now_ms)
         if isinstance(decision, ErrorCode):
@@ -411,9 +412,16 @@ class TransactionShard:
         self.completing[transactional_id] = pending
         if pending.remaining:
             pending.is_synced = self._partitions.needs_sync(transaction.partitions)
-            self._after_sync(pending, (self.topic_partition,), self._markers.send)
+            unsynced = self._unsynced(pending, (self.topic_partition,))
+            pending.is_pipelined = pending.is_synced and not unsynced
+            self._after_sync(pending, unsynced, self._markers.send)
         else:
             self._schedule_completion(pending, 0)
+
+    def _unsynced(self, pending: PendingMarkers, partitions: Iterable[TopicPartition]) -> list[TopicPartition]:
+        """Returns the partitions that may still have to sync the transaction's last record, which is committed."""
+        is_synced = self._partitions.is_synced_and_replicated
+        return [each for each in partitions if not is_synced(each)] if pending.is_synced else []
 
     def _after_sync(
         self, pending: PendingMarkers, partitions: Collection[TopicPartition], then: Callable[[PendingMarkers], None]
@@ -423,16 +431,18 @@ class TransactionShard:
                 then(pending)
             return found is not None or pending.is_cancelled
 
-        if pending.is_synced:
+        if pending.is_synced and partitions:
             check_until(partial(self._partitions.check, pending.producer_id, partitions, syncs=True), accept)
         else:
             then(pending)
 
     def _on_written(self, pending: PendingMarkers) -> None:
-        self._after_sync(pending, self.transactions[pending.transactional_id].partitions, self._complete_now)
+        partitions = self.transactions[pending.transactional_id].partitions - pending.synced_partitions
+        self._after_sync(pending, self._unsynced(pending, partitions), self._complete_now)
 
     def _on_completed(self, pending: PendingMarkers) -> None:
         del self.completing[pending.transactional_id]
+        pending.is_completed = True
         self._counters.count_completed(pending.is_commit)
         pending.release_waiting()
         if pending.on_completed is not None:
@@ -459,9 +469,10 @@ class TransactionShard:
                 self._counters.completions_retried += 1
                 self._schedule_completion(pending, RETRY_MS)
             else:
-                self._after_sync(pending, (self.topic_partition,), self._on_completed)
+                own = (self.topic_partition,)
+                self._after_sync(pending, own if error else self._unsynced(pending, own), self._on_completed)
 
-        if not pending.is_synced:
+        if pending.is_pipelined or not pending.is_synced:
             pending.release_waiting()  # Their records follow this one, and are replicated together with it.
         return CoordinatorResult(None, self._records(complete_end(transaction, now_ms)), saw=(), on_done=on_done)
 

@@ -68,6 +68,9 @@ class KafkaPartitions:
     def needs_sync(self, partitions):
         return False
 
+    def is_synced_and_replicated(self, partition):
+        return False
+
     def check(self, producer_id, partitions, *, syncs):
         return []
 
