@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
+from typing import Final
 
 from client.availability.rules import Allowances, Liveness, find_obstacles
 from common.machines import Machine, group_by_machine
+
+VOTERS_FOR_ONE_FAILURE: Final = 3
 
 
 def find_critical_machines(machines: Mapping[int, Machine], voters: Collection[int]) -> dict[Machine, list[int]]:

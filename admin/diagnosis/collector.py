@@ -30,6 +30,7 @@ from admin.diagnosis.node_pages import NodePage, is_local_host, node_page, own_p
 from admin.diagnosis.open_access import collect_open_access
 from admin.diagnosis.open_transactions import collect_open_transactions
 from admin.diagnosis.probes import AT_ONCE, probe_all
+from admin.diagnosis.shared_machines import collect_shared_machines
 from admin.diagnosis.snapshot import (
     Broker,
     Clock,
@@ -48,6 +49,7 @@ from admin.diagnosis.snapshot import (
 from admin.diagnosis.topic_durability import collect_topic_durability
 from admin.diagnosis.unstable_groups import collect_unstable_groups
 from client.addresses import Address
+from client.broker_hosts import read_inter_broker_host
 from client.client import Client
 from client.cluster import describe_brokers, describe_quorum, observers_of
 from client.configs import BROKER, DEFAULT, TOPIC, Resource, describe_configs
@@ -132,7 +134,7 @@ class SnapshotCollector:
         self.snapshot = Snapshot(taken_ms=now_ms(), security_protocol=settings.security.protocol)
         self.node_pages: list[NodePage] = []
 
-    STEPS: Final = 20
+    STEPS: Final = 21
 
     def run(self, *, reads_rebalances: bool = True) -> Snapshot:
         """Reading past rebalances from `__consumer_offsets` costs more than all other parts together."""
@@ -178,6 +180,7 @@ class SnapshotCollector:
             "quorum": lambda _: self._ask_quorum(clients),
             "settings of topics": lambda _: clients.ask_any(self._ask_min_isr),
             "durability of topics": lambda _: clients.ask_any(partial(collect_topic_durability, snapshot=snapshot)),
+            "machines of replicas": lambda _: clients.ask_any(partial(collect_shared_machines, snapshot=snapshot)),
             "partitions without a leader": lambda _: clients.ask_any(self._ask_eligible_leaders),
             "clocks": lambda part: self._ask_clocks(clients, part),
             "transactions": lambda _: collect_open_transactions(clients, snapshot),
@@ -230,6 +233,8 @@ class SnapshotCollector:
         resource = Resource(BROKER, str(broker.id))
         entries = describe_configs(client, [resource])[resource]
         broker.configs = {each.name: each.value for each in entries if each.name in CONFIGS and each.value is not None}
+        settings = {each.name: each.value for each in entries}
+        broker.inter_broker_host = read_inter_broker_host(settings, Address(broker.host, broker.port))
         broker.default_keys = [
             each.name for each in entries if each.name in broker.configs and each.config_source == DEFAULT
         ]
@@ -298,11 +303,14 @@ class SnapshotCollector:
     def _ask_quorum(self, clients: BrokerClients) -> None:
         def attempt(client: Client) -> None:
             begun_ms = now_ms()
-            quorum, _ = describe_quorum(client, of_controllers=False)
+            quorum, endpoints = describe_quorum(client, of_controllers=False)
             ended_ms = now_ms()
             self.snapshot.quorum = Quorum(
                 leader=quorum.leader_id, voters=_voters(quorum.current_voters), observers=_voters(observers_of(quorum))
             )
+            for voter in self.snapshot.quorum.voters:
+                for endpoint in endpoints.get(voter.id, [])[:1]:
+                    voter.host = endpoint.partition("://")[2].rpartition(":")[0].strip("[]")
             # The leader's own fetch and caught-up timestamps are the time of its response.
             leader = next((each for each in self.snapshot.quorum.voters if each.id == quorum.leader_id), None)
             if leader is not None and leader.last_fetch_ms >= 0:

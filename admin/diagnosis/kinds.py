@@ -655,6 +655,24 @@ CERTIFICATE_EXPIRES: Final = _declare(
     headline="a certificate expires soon",
     alerts="CertificateExpiresSoon",
 )
+QUORUM_NEEDS_MACHINE: Final = _declare(
+    "quorum-needs-machine",
+    Area.CONTROLLERS,
+    Urgency.VARIES,
+    "The quorum has no majority without [one machine](machines.md).",
+    impact=Impact.RISK,
+    headline="the loss of one machine would stop the cluster",
+    why_no_alert="the metrics do not say which nodes share a machine",
+)
+REPLICAS_SHARE_MACHINE: Final = _declare(
+    "replicas-share-machine",
+    Area.PARTITIONS,
+    Urgency.WARNING,
+    "Partitions have so many replicas on [one machine](machines.md) that they stop without it.",
+    impact=Impact.RISK,
+    headline="the loss of one machine would stop partitions",
+    why_no_alert="the metrics do not say which nodes share a machine",
+)
 TOPIC_REPLICAS: Final = _declare(
     "topic-replicas",
     Area.SETTINGS,

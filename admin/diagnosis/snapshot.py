@@ -192,6 +192,7 @@ class Broker(Struct):
     host: str
     port: int
     rack: str | None = None
+    inter_broker_host: str | None = None
     is_fenced: bool = False
     probe: Probe | None = None
     listeners: Listeners | None = None
@@ -227,6 +228,10 @@ class Broker(Struct):
     unknown_values: dict[str, str] = {}
     """Any other keys, fields and rows of a later release, as JSON, by their places."""
 
+    @property
+    def is_cordoned(self) -> bool:
+        return bool(self.log_dirs) and all(each.is_cordoned for each in self.log_dirs)
+
     def read_status(self, status: Status[T]) -> T | None:
         """Returns None if the broker has not reported a status that lacks a field."""
         if status in _STATUS_FIELDS:
@@ -251,13 +256,15 @@ class Partition(Struct):
     """The eligible leader replicas (ELR), if it has no leader and an empty ISR."""
     size_bytes: int = 0
     """The size of its largest replica, as far as brokers report it."""
+    target_replicas: list[int] = []
+    """Its replicas after a running reassignment. They are looked up only if some share a machine."""
 
 
 class Topic(Struct):
     name: str
     partitions: list[Partition]
     min_isr: int | None = None
-    """min.insync.replicas, where it was looked up: for internal topics, and for those that lack replicas."""
+    """min.insync.replicas, where it was looked up: for internal topics, and if replicas lag or share a machine."""
     is_tiered: bool = False
     """remote.storage.enable, which is looked up only if no broker has a store."""
     durability: dict[str, str] = {}
@@ -275,6 +282,8 @@ class Voter(Struct):
     is_certificate_expired: bool = False
     """Whether the certificate of its controller listener has expired. Only Barnabas reports this."""
     is_certificate_expiring: bool = False
+    host: str | None = None
+    """Of its controller listener."""
 
 
 class Quorum(Struct):

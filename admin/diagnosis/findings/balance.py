@@ -11,6 +11,7 @@ from admin.balance.planner import plan_rebalance
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.findings.machines import list_hosts
 from admin.diagnosis.snapshot import Snapshot
 from common.quantities import count_text, size_text
 from protocol.ids import TopicPartition
@@ -69,8 +70,13 @@ def _problems(loads: dict[int, Load]) -> dict[str, tuple[float, str]]:
 
 def _layout(snapshot: Snapshot) -> Layout:
     """Each broker counts as one unlimited directory: `cluster rebalance` reports the limits of disks."""
+    hosts = list_hosts(snapshot)
     brokers = {
-        each.id: Broker(each.rack, {"": LogDir(math.inf, all(one.is_cordoned or one.error for one in each.log_dirs))})
+        each.id: Broker(
+            each.rack,
+            {"": LogDir(math.inf, all(one.is_cordoned or one.error for one in each.log_dirs))},
+            host=hosts[each.id],
+        )
         for each in snapshot.brokers
     }
     # After a restart, leaders return to their preferred replicas by themselves.

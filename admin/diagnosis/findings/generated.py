@@ -7,11 +7,12 @@ from typing import Final
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding
 from admin.diagnosis.snapshot import Outcome, Snapshot
+from admin.vote_advice import VOTERS_FOR_ONE_FAILURE
 
 CLUSTER_ID: Final = "barnabas.cluster.id"
-_GROWN_VOTERS: Final = 3
 _SOLVED_BY_GROWING: Final = (
     kinds.CONTROLLER_WITHOUT_VOTE,
+    kinds.QUORUM_NEEDS_MACHINE,
     kinds.MIN_ISR_ONE,
     kinds.INTERNAL_TOPIC_REPLICAS,
     kinds.TOPIC_REPLICAS,
@@ -28,9 +29,14 @@ def is_generated(snapshot: Snapshot) -> bool:
 
 
 def adapt_remedy(finding: Finding, snapshot: Snapshot) -> Finding:
-    has_few_voters = snapshot.quorum is not None and len(snapshot.quorum.voters) < _GROWN_VOTERS
-    if finding.kind in _SOLVED_BY_GROWING and has_few_voters and is_generated(snapshot):
+    voters = len(snapshot.quorum.voters) if snapshot.quorum is not None and is_generated(snapshot) else 0
+    if finding.kind in _SOLVED_BY_GROWING and voters == 1:
         remedy = "once nodes 1 to 3 have joined, run on the first machine: sudo barnabas cluster grow"
+        return finding._replace(remedy=remedy)
+    if finding.kind == kinds.CONTROLLER_WITHOUT_VOTE and 0 < voters < VOTERS_FOR_ONE_FAILURE:
+        return finding._replace(remedy="once three nodes have joined, run on the first: sudo barnabas cluster grow")
+    if finding.kind == kinds.CONTROLLER_WITHOUT_VOTE and voters >= VOTERS_FOR_ONE_FAILURE:
+        remedy = "nothing, unless it should replace a voter. Then run on its machine: sudo barnabas join ID HOST --vote"
         return finding._replace(remedy=remedy)
     if snapshot.is_bootstrap_generated and finding.kind in _NOT_RUNNING:
         remedy = (

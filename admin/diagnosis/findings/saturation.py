@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.findings.generated import is_generated
 from admin.diagnosis.snapshot import Broker, Snapshot
 from protocol.extensions.saturation_status import Saturation
 
@@ -21,11 +22,14 @@ def _describe(snapshot: Snapshot, broker: Broker) -> Iterator[tuple[kinds.Kind, 
     """Yields the kind, text and remedy of each finding."""
     status = broker.saturation
     if cpu := status.cpu:
+        addition = "machines with `sudo barnabas join ID HOST --key cluster.key`" if is_generated(snapshot) else "nodes"
+        rebalance = suggest_command(snapshot, "cluster", "rebalance")
         yield (
             kinds.CPU_SATURATED,
             f"has been running or waiting for a CPU {cpu.level:.0%} of the last minutes, so requests wait"
             + _name_users(cpu, "requests"),
-            "look for other programs on that machine with `top`, let producers batch (linger.ms), or limit a user: "
+            "look for other programs on that machine with `top`, and let producers batch (linger.ms). A node uses one "
+            f"core, so for more capacity add {addition}, and run `{rebalance}`. Or limit a user: "
             + suggest_command(snapshot, "quota", "set", "user", "USER", "request_percentage=30"),
         )
     if memory := status.memory:

@@ -7,7 +7,7 @@ from functools import partial
 
 from admin.balance.executor import retry
 from admin.balance.layout import Layout
-from admin.vote_advice import choose_new_voter, describe_new_vote, find_critical_machines
+from admin.vote_advice import VOTERS_FOR_ONE_FAILURE, choose_new_voter, describe_new_vote, find_critical_machines
 from admin.votes import observe_votes, remove_vote
 from client.advice import command
 from client.client import Client
@@ -57,7 +57,7 @@ class VoteRemoval:
         left = self._voters.difference(self._order)
         text = f"Without node {some_of(sorted(self._order))}, the quorum has {pluralize(len(left), 'voter')}."
         machines = find_machines(layout.hosts)
-        if find_critical_machines(machines, left) and not find_critical_machines(machines, self._voters):
+        if find_critical_machines(machines, left) and len(self._voters) >= VOTERS_FOR_ONE_FAILURE:
             staying = (
                 node for node, each in layout.brokers.items() if each.accepts_replicas and node not in self._nodes
             )

@@ -24,11 +24,11 @@ def read_orders(operator, name=FIRST):
     return sorted(json.dumps({**row, "offset": None}) for row in rows)
 
 
-def await_backup(operator):
+def await_backup(operator, name=FIRST):
     def read_point():
         # An idle cluster writes no points.
         script = "sudo barnabas produce ticks tick > /dev/null 2>&1; sudo barnabas backup status --json"
-        return json.loads(operator.run(FIRST, script, check=False))["point"] or 0
+        return json.loads(operator.run(name, script, check=False))["point"] or 0
 
     wanted = read_point() + 3  # The next one may have begun already, and the status may lag by one.
     poll(read_point, lambda point: point >= wanted, "a backup point", DEADLINE_S, 3)

@@ -236,6 +236,7 @@ def test_vote_of_a_joining_node(node_id, voters, is_controller, votes, votes_on_
     assert joining.needs_controller(node_id, members) == is_controller
     assert joining.needs_vote(node(node_id), members, is_requested=False) == votes
     assert joining.needs_vote(node(node_id), members, is_requested=True) == votes_on_request
+    assert not joining.needs_vote(node(node_id)._replace(is_controller=False), members, is_requested=False)
 
 
 def test_votes_go_to_different_machines():

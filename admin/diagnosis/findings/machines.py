@@ -1,0 +1,126 @@
+"""Asks of each machine what stops if it is lost, by the rules of `can-stop`.
+
+It judges the assignment of replicas and votes as if all nodes ran and were in sync, so a restart changes no finding.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from admin.diagnosis import kinds
+from admin.diagnosis.finding import Finding, Severity, some
+from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.findings.generated import is_generated
+from admin.diagnosis.findings.quorum import has_unused_votes
+from admin.diagnosis.snapshot import Quorum, Snapshot, Topic
+from admin.vote_advice import VOTERS_FOR_ONE_FAILURE, choose_new_voter, describe_new_vote, find_critical_machines
+from client.availability.rules import Allowances, PartitionState, find_obstacles
+from client.broker_hosts import complete_hosts
+from common.machines import Machine, find_machines, group_by_machine
+from common.quantities import pluralize
+from protocol.features import KRAFT_VERSION
+
+MACHINES_MIN: Final = 3
+"""Fewer machines cannot tolerate the loss of each."""
+_UNAVOIDABLE: Final = Allowances(single_replica=True, min_isr_equals_replicas=True)
+"""No assignment helps such a topic, and it has findings of its own."""
+
+
+def find(snapshot: Snapshot) -> Iterator[Finding]:
+    yield from _find_replicas(snapshot)
+    if snapshot.quorum is not None and not has_unused_votes(snapshot, snapshot.quorum):
+        yield from _find_voters(snapshot, snapshot.quorum)
+
+
+def list_hosts(snapshot: Snapshot) -> dict[int, str | None]:
+    reported = {each.id: each.inter_broker_host for each in snapshot.brokers}
+    if not any(reported.values()):
+        return reported  # The clients' addresses alone are too little evidence for an alarm.
+    return complete_hosts({each.id: each.host for each in snapshot.brokers}, reported)
+
+
+def find_topics_sharing_machines(snapshot: Snapshot) -> list[Topic]:
+    """Returns the topics that may depend on one machine. The collector looks up more about them."""
+    machines = find_machines(list_hosts(snapshot))
+    if _count_known(machines) < MACHINES_MIN or len(set(machines.values())) == len(machines):
+        return []
+    return [
+        topic
+        for topic in snapshot.topics
+        if any(
+            len({machines.get(node, node) for node in each.replicas}) < len(each.replicas) for each in topic.partitions
+        )
+    ]
+
+
+def _count_known(machines: Mapping[int, Machine]) -> int:
+    return len({each for each in machines.values() if isinstance(each, str)})
+
+
+def _find_replicas(snapshot: Snapshot) -> Iterator[Finding]:
+    machines = find_machines(list_hosts(snapshot))
+    partitions = []
+    for topic in find_topics_sharing_machines(snapshot):
+        for each in topic.partitions:
+            replicas = each.target_replicas or each.replicas
+            partitions.append(PartitionState(topic.name, each.number, replicas, replicas, topic.min_isr or 1))
+    for machine, nodes in group_by_machine(machines).items():
+        own = set(nodes)
+        sharing = [each for each in partitions if len(own.intersection(each.replicas)) > 1]
+        if obstacles := find_obstacles(own, sharing, {}, None, _UNAVOIDABLE):
+            yield Finding(
+                kinds.REPLICAS_SHARE_MACHINE,
+                Severity.WARNING,
+                f"the loss of {machine} would stop {pluralize(len(obstacles), 'partition')} with several replicas on "
+                f"its nodes {some(nodes)}: {some(f'{each.topic}-{each.partition}' for each in obstacles)}",
+                _describe_spreading(snapshot, machines, max(len(each.replicas) for each in sharing)),
+                str(machine),
+            )
+
+
+def _describe_spreading(snapshot: Snapshot, machines: Mapping[int, Machine], replicas: int) -> str:
+    usable = {machines[each.id] for each in snapshot.brokers if not each.is_cordoned}
+    first = f"add a machine, because only {len(usable)} take replicas. Then " if len(usable) < replicas else ""
+    return f"{first}spread the replicas: {suggest_command(snapshot, 'cluster', 'rebalance')}"
+
+
+def _find_voters(snapshot: Snapshot, quorum: Quorum) -> Iterator[Finding]:
+    hosts = list_hosts(snapshot)
+    voters = [each.id for each in quorum.voters]
+    machines = find_machines(hosts)
+    if _count_known(machines):
+        machines = find_machines({each.id: each.host for each in quorum.voters} | hosts)
+    critical = find_critical_machines(machines, voters)
+    if critical and _count_known(machines) >= MACHINES_MIN:
+        severity = Severity.WARNING
+    elif len(voters) == 2 and len(hosts) >= MACHINES_MIN and not _count_known(machines) and is_generated(snapshot):
+        severity = Severity.NOTE  # A rehearsal on one host gets the advice, and no alarm.
+    else:
+        return
+    names = " or ".join(each if isinstance(each, str) else f"node {each}" for each in critical)
+    yield Finding(
+        kinds.QUORUM_NEEDS_MACHINE,
+        severity,
+        f"the loss of {names} would stop the cluster, because the quorum has {pluralize(len(voters), 'voter')} "
+        f"(node {some(sorted(voters))}) and needs {len(voters) // 2 + 1}",
+        _describe_new_voter(snapshot, machines, voters),
+        # It takes that finding's place while a controller without a vote restarts.
+        tracked_as=kinds.CONTROLLER_WITHOUT_VOTE,
+    )
+
+
+def _describe_new_voter(snapshot: Snapshot, machines: Mapping[int, Machine], voters: list[int]) -> str:
+    candidates = (each.id for each in snapshot.brokers if not (each.is_fenced or each.is_cordoned))
+    node = choose_new_voter(machines, voters, candidates)
+    remedy = describe_new_vote(node, list_hosts(snapshot), is_generated=is_generated(snapshot))
+    groups = group_by_machine({each: machines.get(each, each) for each in voters})
+    if surplus := [each for own in groups.values() for each in own[1:]]:
+        removal = f"run `{suggest_command(snapshot, 'cluster', 'remove-controller', str(surplus[-1]))}`"
+        remedy = removal if len(groups) >= VOTERS_FOR_ONE_FAILURE else f"{remedy}. Then {removal}"
+    if len(groups) == 1:
+        remedy += ". Repeat that for a third machine"
+    if snapshot.finalized and not snapshot.finalized.get(KRAFT_VERSION):
+        upgrade = suggest_command(snapshot, "cluster", "upgrade", f"{KRAFT_VERSION}=1")
+        remedy = f"let the voters change with `{upgrade}` (see setup-by-hand.md in the manual). Then {remedy}"
+    return remedy

@@ -1,0 +1,42 @@
+"""Collects the facts that decide whether a topic with several replicas on one machine depends on that machine."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from admin.diagnosis.findings.machines import find_topics_sharing_machines
+from admin.diagnosis.snapshot import Snapshot
+from admin.diagnosis.topic_durability import TOPICS_PER_REQUEST
+from client.availability.admin_source import MIN_ISR
+from client.client import Client
+from client.configs import TOPIC, Resource, describe_configs
+from client.errors import UnsupportedApiError
+from client.reassignments import reassignments
+from client.topics import all_topics
+from protocol.ids import TopicPartition
+
+
+def collect_shared_machines(client: Client, snapshot: Snapshot) -> None:
+    topics = find_topics_sharing_machines(snapshot)
+    for start in range(0, len(topics), TOPICS_PER_REQUEST):
+        portion = {Resource(TOPIC, each.name): each for each in topics[start : start + TOPICS_PER_REQUEST]}
+        for resource, entries in describe_configs(client, list(portion), keys=[MIN_ISR], skips_deleted=True).items():
+            portion[resource].min_isr = next((int(each.value) for each in entries if each.value), None)
+    targets = _ask_targets(client) if topics and not snapshot.no_quorum else {}
+    for topic in topics:
+        for each in topic.partitions:
+            target = targets.get(TopicPartition(topic.name, each.number), each.replicas)
+            each.target_replicas = [] if target == each.replicas else target
+
+
+def _ask_targets(client: Client) -> dict[TopicPartition, list[int]]:
+    """Reads the metadata again, because a reassignment may have ended since the snapshot began."""
+    moving = {}
+    with suppress(UnsupportedApiError):
+        moving = reassignments(client)
+    present = {
+        TopicPartition(topic.name, each.number): each.replicas
+        for topic in all_topics(client)
+        for each in topic.partitions
+    }
+    return present | {name: [one for one in each.replicas if one not in each.removing] for name, each in moving.items()}
