@@ -235,9 +235,9 @@ def _pieces(source: File, base_offset: int, path: str) -> list[tuple[int, int, i
     return pieces
 
 
-def copy_range(files: Files, source: File, path: str, start: int, end: int) -> None:
-    """Writes these bytes of the source into a new file, and syncs it."""
+def copy_range(files: Files, source: File, path: str, start: int, end: int, *, first: int = 0) -> None:
+    """Writes these bytes of the source into a new file, and syncs it. It begins with those from `first` on."""
     target = files.open(path, exclusive=True)
-    for position in range(start, end, COPIED_BYTES):
+    for position in sorted(range(start, end, COPIED_BYTES), key=lambda each: each + COPIED_BYTES <= first):
         target.pwritev([read_range(source, min(COPIED_BYTES, end - position), position)], position - start)
     target.sync()

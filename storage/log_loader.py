@@ -33,16 +33,17 @@ from storage.damage.unreadable import TolerantReader, read_range
 from storage.failures import DISK_FULL, UnrecoveredLogError
 from storage.files import Files
 from storage.leader_epochs import UNDEFINED_EPOCH, LeaderEpochs
-from storage.leftovers import segment_files, tidy
+from storage.leftovers import base_offsets_of, segment_files, tidy
 from storage.log_config import LogConfig
 from storage.log_setup import RandRange, draw_jitter_ms, topic_id_path
 from storage.manifest import LogManifest
 from storage.offset_index import ENTRY_BYTES, CorruptIndexError, OffsetIndex
 from storage.open_segments import OpenSegments
 from storage.producer_entry import ProducerStateEntry
+from storage.producer_snapshot import SUFFIX as SNAPSHOT
 from storage.producer_state import ProducerState
 from storage.recovery import CHUNK_BYTES, SegmentScan, replay_batch, replay_segments
-from storage.rewrite import CheckBudget, NoSpaceForCopyError, RewrittenData, withdraw_run_state
+from storage.rewrite import CheckBudget, NoSpaceForCopyError, RewrittenData, clear_old_errors, withdraw_run_state
 from storage.segment import (
     INDEX,
     LOG,
@@ -51,6 +52,7 @@ from storage.segment import (
     TIME_INDEX,
     TRANSACTION_INDEX,
     Segment,
+    file_name,
 )
 from storage.transaction_index import AbortedTransaction
 
@@ -121,6 +123,17 @@ class LogLoader:
         self._unconfirmed: UnconfirmedTail | None = None
 
     def load(self) -> LoadedLog:
+        try:
+            return self._load()
+        except NoSpaceForCopyError as error:
+            if not self._is_partition:
+                raise
+            # The node starts without this log, so that its own commands can free the space.
+            raise UnrecoveredLogError(self._directory, str(error.strerror)) from error
+
+    def _load(self) -> LoadedLog:
+        if self._check_budget is None and not (self._is_new or self._clean_shutdown):
+            clear_old_errors(self._files, self._directory, self._list_unsynced_files())
         names = [] if self._is_new else self._tidy()
         segments = self._load_segments(names)
         log_end_offset = self._clean_end(segments) if self._clean_shutdown else None
@@ -130,7 +143,7 @@ class LogLoader:
             self._producer_state.remove_stray_snapshots({segment.base_offset for segment in segments})
         if log_end_offset is None:
             log_end_offset = self._recover(segments)
-            self._check_rewritten()
+            self._rewritten.check_or_copy(self._directory, self._check_budget)
             recovery_point = min(self._recovery_point, log_end_offset)
             self._sync_roll_at(recovery_point, segments)
         else:
@@ -175,6 +188,19 @@ class LogLoader:
 
     def _path(self, name: str) -> str:
         return f"{self._directory}/{name}"
+
+    def _list_unsynced_files(self) -> list[str]:
+        """Returns the names of the files that Linux may have written in the background. All others are synced as soon
+        as they are written."""
+        names = self._files.list_dir(self._directory)
+        # The segment that ends at the recovery point may have been rolled since the last flush.
+        first = max((each for each in base_offsets_of(names) if each < self._recovery_point), default=0)
+        unsynced = [
+            file_name(base_offset, suffix)
+            for base_offset, suffix in segment_files(names)
+            if base_offset >= first and suffix in (*SUFFIXES, SNAPSHOT)
+        ]
+        return unsynced + [each for each in names if self._path(each) == topic_id_path(self._directory)]
 
     def _tidy(self) -> list[str]:
         """Cleans up the folder, and returns the remaining file names. It looks for lost segments before the cleanup can
@@ -428,15 +454,6 @@ class LogLoader:
             for suffix in (INDEX, TIME_INDEX, TRANSACTION_INDEX):
                 self._rewritten.rewrite_small_file(segments[first_scanned - 1].path(suffix))
             self._rewritten.rewrite_small_file(self._producer_state.snapshots.path(self._rewrite_from))
-
-    def _check_rewritten(self) -> None:
-        try:
-            self._rewritten.check_or_copy(self._directory, self._check_budget)
-        except NoSpaceForCopyError as error:
-            if not self._is_partition:
-                raise
-            # The node starts without this log, so that its own commands can free the space.
-            raise UnrecoveredLogError(self._directory, str(error.strerror)) from error
 
     def _sync_roll_at(self, recovery_point: int, segments: list[Segment]) -> None:
         """The next manifest lists the segment that ends at the recovery point as closed. If the process died between

@@ -9,6 +9,13 @@ beyond the recovery point goes through these steps:
 2. It is synced, and read back past the page cache. ext4 may still count the blocks as unwritten, and return zeros.
 3. After a mismatch, the file is copied. The copy is synced and read back, and only then takes the file's name.
 
+Linux also keeps the error of a failed background write for the file's next sync, even in another process. One outage
+leaves such errors in many files, so a start after a failure collects them before step 1 (`clear_old_errors`). Any later
+error is a new one.
+
+A full copy-on-write disk can refuse step 1, and Btrfs may answer step 2 from the page cache. Such data stays unsynced
+until a flush has written it.
+
 Dropping the cached pages, truncating, or writing with O_DIRECT would also work on ext4. But the cache may hold the only
 copy of acknowledged records, and each of these discards it before the disk has another.
 
@@ -22,15 +29,16 @@ from __future__ import annotations
 import errno
 import logging
 import posixpath
-from collections.abc import Callable, Sequence
-from contextlib import suppress
+import threading
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Final
 
 from protocol.errors import StorageError
 from protocol.extensions.files import RUN_STATE
 from protocol.wire import Buffer
-from storage.failures import DISK_FULL, UNREADABLE
+from storage.failures import DISK_FULL, UNREADABLE, storage_error
 from storage.files import Files
 from storage.leftovers import copy_range
 from storage.range_checksums import RangeChecksum, checksum_range, is_on_disk
@@ -41,6 +49,7 @@ logger = logging.getLogger(__name__)
 START_CHECK_BYTES: Final = 16 << 20
 LOG_CHECK_BYTES_MIN: Final = 1 << 20
 """The sync of a log takes about as long as the check of this many bytes."""
+_WRITE_ERRORS: Final = UNREADABLE | DISK_FULL
 
 
 class CheckBudget:
@@ -69,6 +78,24 @@ def withdraw_run_state(files: Files, log_dir: str) -> None:
         files.sync_dir(log_dir)
 
 
+def clear_old_errors(files: Files, directory: str, names: Iterable[str]) -> None:
+    """Syncs each file, to receive an error that is left from an earlier process. A small file that has one goes through
+    all three steps at once. The caller does that for the unsynced batches of segments. Raises OSError."""
+    failed = RewrittenData(files)
+    for name in names:
+        path = f"{directory}/{name}"
+        try:
+            files.sync_file(path)
+        except OSError as error:
+            if error.errno not in _WRITE_ERRORS:
+                raise
+            logger.warning("An earlier write of %s has failed (%s), so it is written again.", path, error.strerror)
+            withdraw_run_state(files, posixpath.dirname(directory))
+            if not name.endswith(LOG):
+                failed.rewrite_small_file(path)
+    failed.check_or_copy(directory, None)
+
+
 class NoSpaceForCopyError(OSError):
     """The disk lacks a file's data, and has no space for a copy. The file is unchanged."""
 
@@ -82,6 +109,8 @@ class RewrittenData:
         self._small_files: list[str] = []
         """By name, because the log's folder may be renamed."""
         self._size = 0
+        self._is_refused = False
+        """Whether a full disk has refused a write in place, or its sync."""
 
     @property
     def is_empty(self) -> bool:
@@ -91,6 +120,7 @@ class RewrittenData:
         """`data` is what the caller has read there, and checked. A second read could already find the pages evicted."""
         if not segment.rewritten:
             self._segments.append(segment)
+            segment.rewrite_lock = threading.Lock()
         segment.rewritten += (checksum_range(position, data),)
         self._write_in_place(segment.path(), position, data)
 
@@ -102,14 +132,19 @@ class RewrittenData:
     def _write_in_place(self, path: str, position: int, data: Buffer) -> None:
         self._size += len(data)
         modified_ms = self._files.modified_ms(path)
-        try:
+        with self._allowing_full_disk():
             self._files.open(path).pwritev([data], position)
+        _keep_modified_time(self._files, path, modified_ms)
+
+    @contextmanager
+    def _allowing_full_disk(self) -> Iterator[None]:
+        """A copy-on-write file system needs space even for a write in place, but a node has to start on a full disk."""
+        try:
+            yield
         except OSError as error:
-            # A copy-on-write file system needs space even for this, but a node has to start on a full disk. The check
-            # shows whether the write was needed.
             if error.errno not in DISK_FULL:
                 raise
-        _keep_modified_time(self._files, path, modified_ms)
+            self._is_refused = True
 
     def check_or_copy(self, directory: str, budget: CheckBudget | None) -> None:
         """Does steps 2 and 3 while the log is not in use yet, unless the budget is too small. Raises OSError."""
@@ -120,16 +155,27 @@ class RewrittenData:
             path = f"{directory}/{name}"
             if data := _read_small_file(files, path):
                 ranges = [checksum_range(0, data)]
-                if not _sync_and_check(files, path, ranges):
+                with self._allowing_full_disk():
+                    files.sync_file(path)
+                if not is_on_disk(files.open(path), ranges):
                     _replace(files, path, f"{path}.tmp", ranges, partial(files.write_bytes, data=data, sync=True))
         for segment in self._segments:
-            bring_to_disk(files, segment.path(), segment.rewritten)
+            with self._allowing_full_disk():
+                files.sync_file(segment.path())
+            _copy_unless_on_disk(files, segment.path(), segment.rewritten)
             segment.close_file()
-        self.clear()
+        if not self._is_refused:
+            self.clear()
 
     def check(self, directory: str, log_dir: str) -> None:
-        """Does step 2 for a log that is in use, on any thread. Raises StorageError after a mismatch, and OSError."""
-        paths = (f"{directory}/{name}" for name in self._small_files)
+        """Does step 2 for a log that is in use, on any thread. Raises StorageError after a mismatch, DiskFullError
+        while the disk still refuses step 1, and OSError."""
+        paths = [f"{directory}/{name}" for name in self._small_files]
+        if self._is_refused:
+            try:
+                self._repeat_writes(paths)
+            except OSError as error:
+                raise storage_error(log_dir, error, f"writing the unsynced data of {directory} again") from error
         lost = [path for path in paths if _is_small_file_lost(self._files, path)]
         lost += [segment.path() for segment in self._segments if _is_segment_lost(segment)]
         if lost:
@@ -141,6 +187,20 @@ class RewrittenData:
                 "reboot the machine: it then copies the data from the page cache",
             )
 
+    def _repeat_writes(self, small_files: Iterable[str]) -> None:
+        """Writes what the page cache has now. The check that follows notices if that has changed."""
+        for path in small_files:
+            with suppress(FileNotFoundError):
+                file = self._files.open(path)
+                file.pwritev([file.pread(file.size(), 0)], 0)
+        for segment in self._segments:
+            with suppress(FileNotFoundError):
+                file = segment.open_file(LOG)
+                for number in range(len(segment.rewritten)):
+                    with segment.rewrite_lock:
+                        for each in segment.rewritten[number : number + 1]:  # A truncation may have removed it.
+                            file.pwritev([file.pread(each.size, each.position)], each.position)
+
     def clear(self) -> None:
         for segment in self._segments:
             segment.rewritten = ()
@@ -149,20 +209,17 @@ class RewrittenData:
 
 def bring_to_disk(files: Files, path: str, ranges: Sequence[RangeChecksum]) -> None:
     """Does steps 2 and 3 for a file that nothing else uses, and whose ranges were just written. Raises OSError."""
-    if not _sync_and_check(files, path, ranges):
+    files.sync_file(path)
+    _copy_unless_on_disk(files, path, ranges)
+
+
+def _copy_unless_on_disk(files: Files, path: str, ranges: Sequence[RangeChecksum]) -> None:
+    if not is_on_disk(files.open(path), ranges):
+        # The ranges come first, because reading the rest could evict their only copy.
+        first = min(each.position for each in ranges)
+        copy = partial(copy_range, files, files.open(path), start=0, end=files.file_size(path), first=first)
         # Every start removes a leftover with this suffix, also one of Apache Kafka.
-        copy = partial(copy_range, files, files.open(path), start=0, end=files.file_size(path))
         _replace(files, path, path + CLEANED, ranges, copy)
-
-
-def _sync_and_check(files: Files, path: str, ranges: Sequence[RangeChecksum]) -> bool:
-    file = files.open(path)
-    try:
-        file.sync()
-    except OSError as error:
-        if error.errno not in DISK_FULL:  # As for the write in place.
-            raise
-    return is_on_disk(file, ranges)
 
 
 def _replace(files: Files, path: str, copy: str, ranges: Sequence[RangeChecksum], write: Callable[[str], None]) -> None:

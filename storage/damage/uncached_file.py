@@ -32,6 +32,8 @@ class _AlignedReader:
         length = -(-(skipped + size) // BLOCK_BYTES) * BLOCK_BYTES
         if len(self._buffer) < length:
             self._buffer = memoryview(mmap.mmap(-1, length + BLOCK_BYTES))
+            # Btrfs falls back to the page cache if the buffer's pages are not mapped yet.
+            self._buffer[::BLOCK_BYTES] = bytes(len(self._buffer) // BLOCK_BYTES)
         count = self._read(self._buffer[:length], offset - skipped)
         return bytes(self._buffer[skipped : min(count, skipped + size)])
 

@@ -5,12 +5,14 @@ import fcntl
 import os
 import struct
 from contextlib import contextmanager
+from pathlib import Path
 
 from tests.support.disk_images import mounted_image
+from tests.support.waiting import wait_until
 
 _GET_FLAGS, _SET_FLAGS, _IMMUTABLE = 0x80086601, 0x40086602, 0x10
 _FIBMAP = 1
-_WRITE_AND_WAIT = 7
+_WRITE, _WRITE_AND_WAIT = 2, 7
 BLOCK_BYTES = 4096
 
 
@@ -36,10 +38,25 @@ def fail_write_back(disk, path):
     """Lets the device fail the write of this file's unsynced pages. Nothing else may sync meanwhile.
 
     Unlike fsync, sync_file_range leaves the journal alone, whose failure would shut the file system down."""
+    with path.open("rb") as file, _refusing_writes(disk):
+        assert _sync_file_range(file, _WRITE_AND_WAIT) == -1, f"{path} had no unsynced pages"
+
+
+def fail_background_writes(disk, paths):
+    """Like `fail_write_back`, but no process learns of the errors, so Linux keeps them for each file's next sync."""
+    device = disk.path.stat().st_dev
+    in_flight = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/inflight")
+    with _refusing_writes(disk):
+        for path in paths:
+            with path.open("rb") as file:
+                _sync_file_range(file, _WRITE)
+        wait_until(lambda: in_flight.read_text().split() == ["0", "0"])
+
+
+def _sync_file_range(file, flags):
     sync_file_range = ctypes.CDLL(None, use_errno=True).sync_file_range
     sync_file_range.argtypes = ctypes.c_int, ctypes.c_int64, ctypes.c_int64, ctypes.c_uint
-    with path.open("rb") as file, _refusing_writes(disk):
-        assert sync_file_range(file.fileno(), 0, 0, _WRITE_AND_WAIT) == -1, f"{path} had no unsynced pages"
+    return sync_file_range(file.fileno(), 0, 0, flags)
 
 
 def erase_block(disk, path, number):

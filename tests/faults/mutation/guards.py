@@ -27,7 +27,7 @@ GUARDS = [
             *_of("storage.damage.leftover_segments", "LeftoverSearch._find_covered_end", "_is_compacted_from"),
             *_of("storage.damage.lost_ends", "count_lost_first_segments", "find_lost_end", "_is_incomplete_batch"),
             *_of("broker.repair.single_replicas", "may_accept_loss"),
-            *_of("storage.rewrite", "bring_to_disk", "_sync_and_check", "_is_segment_lost", "_is_small_file_lost"),
+            *_of("storage.rewrite", "_copy_unless_on_disk", "_is_segment_lost", "_is_small_file_lost"),
         ],
     ),
     (["broker/metadata/test_idle_end.py"], _of("broker.metadata.idle_end", "is_idle_end", "_changes_nothing")),

@@ -11,7 +11,7 @@ from storage.files import DiskFiles
 from storage.log import Log
 from storage.log_config import LogConfig
 from storage.rewrite import RewrittenData
-from tests.support.failing_disk import erase_block, fail_write_back, mounted_failing_disk
+from tests.support.failing_disk import erase_block, fail_background_writes, fail_write_back, mounted_failing_disk
 from tests.support.node import running_node
 from tests.support.waiting import DEADLINE_S, NEVER_S
 from tests.unit.storage.logs import NOW, TP, append, batch
@@ -62,6 +62,22 @@ def test_acknowledged_records_survive_a_failed_write(tmp_path, kind):
             disk.remount()
             node.start()
             assert consume(node) == VALUES
+
+
+def test_one_recovery_gets_past_errors_that_no_process_has_seen(tmp_path, kind, caplog):
+    with mounted_failing_disk(tmp_path / "outer", kind) as disk:
+        folder = disk.path / "t-0"
+        log = Log.open(DiskFiles(), str(folder), TP, LogConfig(segment_bytes=80_000), now_ms=NOW)
+        for number, value in enumerate(VALUES):
+            append(log, batch(value=value, producer_id=7, sequence=number))
+        log.close_files()
+        segments = {each: each.read_bytes() for each in folder.glob("*.log")}
+        fail_background_writes(disk, folder.iterdir())
+        Log.open(DiskFiles(), str(folder), TP, log.config, now_ms=NOW).close(NOW)
+        assert "An earlier write of" in caplog.text
+        expected = {each: each.read_bytes() for each in folder.iterdir()} | segments
+        disk.remount()
+        assert {each: each.read_bytes() for each in expected} == expected
 
 
 def test_a_block_that_only_the_page_cache_has_is_found_and_copied(tmp_path, kind, monkeypatch):

@@ -1,6 +1,7 @@
 """Faults of a bad disk: syncs that fail as on Linux, and unreadable sectors."""
 
 from broker.metadata.raft_log import DIRECTORY_NAME
+from protocol.extensions.files import RUN_STATE
 from storage.segment import INDEX, LOG, TIME_INDEX
 from tests.faults.simulation.damage import choose_name
 from tests.faults.simulation.repair_faults import REPAIR_S, RepairFaults
@@ -19,6 +20,8 @@ class DiskFaults(RepairFaults):
         disk.fail("sync", nth=rng.randint(1, 4), path=path)
         has_failed = await self._wait_until(lambda: disk.failed_syncs > before, 2)
         await self._stop(machine, is_clean=not has_failed or rng.random() < 0.5)
+        if has_failed and not any(disk.exists(f"{each}/{RUN_STATE}") for each in machine.directories):
+            disk.fail_write_back()  # The node knows of the outage, which has hit its other files too.
         self._start(machine)
         if not await self._wait_until(lambda: machine.is_started, REPAIR_S):
             self._world.violation(f"{machine} does not start after a failed sync: {machine.start_failures[-1:]}")

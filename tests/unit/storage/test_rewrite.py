@@ -9,15 +9,16 @@ import pytest
 from protocol.errors import StorageError
 from protocol.extensions.files import RUN_STATE
 from protocol.ids import Uuid
-from storage import recovery, rewrite
+from storage import leftovers, recovery, rewrite
 from storage.checkpoints import CLEAN_SHUTDOWN
 from storage.directory import LogDirectories
+from storage.failures import DiskFullError
 from storage.files import DiskFiles
 from storage.log_config import LogConfig
 from storage.range_checksums import checksum_range, is_on_disk
 from storage.rewrite import CheckBudget
 from tests.support.memory_files import MemoryFiles, SimulatedCrashError
-from tests.unit.storage.logs import DIRECTORY, NOW, TP, append, batch, log_bytes, open_log
+from tests.unit.storage.logs import DIRECTORY, NOW, TP, append, append_transactions, batch, log_bytes, open_log
 
 CONFIG = LogConfig(segment_bytes=3 * recovery.CHUNK_BYTES)
 LARGE = batch(value=b"x" * 400_000)
@@ -181,11 +182,77 @@ def test_a_full_copy_on_write_disk_that_has_the_data_needs_no_space(operation):
 @pytest.mark.parametrize("operation", ["write", "sync"])
 def test_a_disk_that_fails_again_ends_the_recovery_and_the_next_one_succeeds(operation, path):
     files, expected = after_failed_sync()
-    files.fail(operation, path=path)
+    files.fail(operation, path=path, times=None)
     with pytest.raises(OSError, match="Input/output"):
         open_log(files, recovery_point=2)
     files.kill()
     open_log(files, recovery_point=2).flush(NOW)
+    assert_survives_reboot(files, expected)
+
+
+@pytest.mark.parametrize("is_ext4", [False, True])
+@pytest.mark.parametrize("is_torn", [False, True])
+@pytest.mark.parametrize("flushed_after", range(6))
+def test_one_recovery_gets_past_the_old_errors_of_all_files(flushed_after, is_torn, is_ext4):
+    files = MemoryFiles()
+    files.keeps_blocks_unwritten = is_ext4
+    log = open_log(files, LogConfig(index_interval_bytes=1), topic_id=TOPIC_ID)
+    steps = [append_transactions, *[lambda log: log.roll(NOW), lambda log: append(log, SMALL)] * 2]
+    for number, step in enumerate(steps, 1):
+        step(log)
+        if number == flushed_after:
+            log.flush(NOW)
+    expected = {each: files.read_bytes(each) for each in files.file_paths(DIRECTORY) if each.endswith(("log", "data"))}
+    if is_torn:
+        log.active.file().pwritev([SMALL[:100]], log.active.size)
+    files.fail_write_back()
+    files.kill()
+    open_log(files, log.config, recovery_point=log.recovery_point).close(NOW)
+    assert_survives_reboot(files, {each: files.read_bytes(each) for each in files.file_paths(DIRECTORY)} | expected)
+
+
+def test_outside_recovery_an_old_error_is_a_failed_sync():
+    append(log := open_log(MemoryFiles()), SMALL)
+    log.files.fail_write_back()
+    for _ in range(2):
+        with pytest.raises(StorageError, match="Input/output"):
+            log.flush(NOW)
+
+
+@pytest.mark.parametrize("operation", ["write", "sync"])
+@pytest.mark.parametrize("path", [SEGMENT, f"{DIRECTORY}/partition.metadata"])
+@pytest.mark.parametrize("kept", [1, 2])
+def test_data_whose_rewrite_was_refused_stays_unsynced_although_the_check_reads_the_cache(operation, path, kept):
+    files = MemoryFiles()
+    files.has_uncached_reads = files.keeps_blocks_unwritten = False
+    append(log := open_log(files, topic_id=TOPIC_ID), SMALL)
+    append(log, SMALL)
+    expected = fail_flush(files, log, path)
+    files.fail(operation, errno.ENOSPC, times=None, path=path)
+    log = open_log(files)
+    files.heal()
+    files.fail("write", errno.ENOSPC, path=path)
+    with pytest.raises(DiskFullError):
+        (job := log.flush_begin()).run()
+    log.flush_postponed(job)
+    assert log.recovery_point == 0
+    log.truncate_to(kept, NOW)
+    log.flush(NOW)
+    assert_survives_reboot(files, expected | {SEGMENT: expected[SEGMENT][: kept * len(SMALL)]})
+
+
+def test_the_copy_reads_the_unsynced_end_before_the_rest_can_evict_it(monkeypatch):
+    files, expected = after_failed_sync()
+    read_range = leftovers.read_range
+
+    def evict_at_the_start(file, size, position):
+        if position == 0:
+            files.tamper(SEGMENT, files.durable_bytes(SEGMENT))
+        return read_range(file, size, position)
+
+    monkeypatch.setattr(leftovers, "COPIED_BYTES", 1000)
+    monkeypatch.setattr(leftovers, "read_range", evict_at_the_start)
+    open_log(files, recovery_point=2)
     assert_survives_reboot(files, expected)
 
 
@@ -220,7 +287,7 @@ def test_after_an_ordinary_kill_a_start_waits_for_a_limited_number_of_logs():
             files.write_bytes(f"/data/{RUN_STATE}", b"")
         steps = record_steps(files)
         logs = load_directory(files).logs.values()
-        assert sum(operation == "sync" and path.endswith(".log") for operation, path in steps) == checked
+        assert len({path for operation, path in steps if operation == "sync" and path.endswith(".log")}) == checked
         assert sum(log.has_unchecked_data for log in logs) == 40 - checked
 
 
