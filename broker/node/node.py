@@ -640,9 +640,20 @@ class Node:
     # ---- down
 
     async def stop(self) -> None:
-        """Stops all parts in order. It may be called for a node that has started only half way."""
+        """Stops all parts in order. It may be called for a node that has started only half way. Raises
+        StorageError if a disk fails meanwhile."""
         self._is_stopping = True
+        known = self._list_disk_failures()
         await self._down.aclose()
+        if failure := next((each for each in self._list_disk_failures() if each not in known), None):
+            advice = "Start the node again before you reboot the machine, because only the page cache may have the data"
+            raise StorageError(failure.directory, f"{failure.message}. {advice}")
+
+    def _list_disk_failures(self) -> list[StorageError]:
+        if not self.is_wired:
+            return []
+        failures = (*(each.failure for each in self.directories.offline), self._logs.close_failure, self._fault)
+        return [each for each in failures if isinstance(each, StorageError) and is_disk_failure(each)]
 
     async def _hand_over(self) -> None:
         if self._fault is not None:
@@ -678,9 +689,6 @@ class Node:
         is_flushed = await logs.close(self.broker.lifecycle.broker_epoch)
         if not is_flushed or max(self.broker.lifecycle.broker_epoch, logs.previous_broker_epoch) >= 0:
             await self.broker.run_state.withdraw()
-        if (failure := logs.close_failure) is not None:
-            advice = "Start the node again before you reboot the machine, because only the page cache may have the data"
-            raise StorageError(failure.directory, f"{failure.message}. {advice}")
 
     def _on_fault(self, fault: BaseException) -> None:
         if self._fault is not None:
