@@ -37,6 +37,7 @@ from storage.files import Files
 from storage.log import Log
 from storage.log_config import UNLIMITED, LogConfig
 from storage.log_setup import topic_id_path
+from storage.rewrite import CheckBudget
 from storage.segment import INDEX, LOG, TIME_INDEX
 from storage.segment import file_name as segment_file_name
 
@@ -97,6 +98,7 @@ def build_log(
         log_start_offset=layout.log_start_offset,
         topic_id=layout.name.topic_id,
         rewrite_from=layout.end_offset,
+        check_budget=CheckBudget(UNLIMITED),  # The files were just synced, so they have no old errors to collect.
     )
     try:
         if log.log_end_offset != layout.end_offset or log.size_bytes != size:
@@ -108,6 +110,9 @@ def build_log(
         log.close(plan.time_ms)
     finally:
         log.close_files()
+    snapshots = log.producer_state.snapshots
+    for offset in snapshots.offsets:  # A log does not sync those without producers, and fsck would report torn ones.
+        files.sync_file(snapshots.path(offset))
     files.sync_dir(directory)
     return BuiltLog(log.log_start_offset, log.log_end_offset)
 
