@@ -70,6 +70,10 @@ class FieldType:
     """The full name of a Protobuf message."""
     aliases: tuple[str, ...] = field(default=(), compare=False)
     """The names that an Avro field had in earlier versions."""
+    label: str = field(default="", compare=False)
+    """The name of an Avro type as a branch of a union: its full name, or a word such as `long`."""
+    label_aliases: tuple[str, ...] = field(default=(), compare=False)
+    """The full names that an Avro type had in earlier versions."""
     number: int | None = field(default=None, compare=False)
     """The number of a Protobuf field, which identifies it in all versions."""
     oneof: str = field(default="", compare=False)
@@ -82,6 +86,8 @@ class FieldType:
     """It replaces a symbol that an Avro enum no longer has."""
     load_default: Callable[[], Any] | None = field(default=None, compare=False, repr=False)
     """Returns the field's default as decoded JSON. Raises InvalidValueError."""
+    find_branch: Callable[[Any], tuple[str, Any]] | None = field(default=None, compare=False, repr=False)
+    """Returns the label of the branch that a decoded value of an Avro union has, and the value without that label."""
     load_members: Callable[[], Mapping[str, FieldType]] = field(default=dict, compare=False, repr=False)
 
     @cached_property

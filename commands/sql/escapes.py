@@ -12,7 +12,7 @@ from typing import Final
 import duckdb
 
 from admin.json_escapes import escape_pattern
-from commands.sql.syntax import Query, quote
+from commands.sql.syntax import Query, literal_of, quote
 from commands.sql.usage import Usage
 
 # JSON inside a JSON string has several backslashes before each escape.
@@ -30,7 +30,7 @@ create macro unescape(data) as case when contains(data::text, '\') then array_to
 
 def describe_hidden_matches(db: duckdb.DuckDBPyConnection, query: Query, usage: Usage, topic: str) -> Iterator[str]:
     """Yields a warning for each column that the query compares as text, if it has the query's characters escaped."""
-    literals = "".join(str(each["literal"].get("text", "")) for each in query.nodes if "literal" in each)
+    literals = "".join(map(literal_of, query.nodes))
     for column in sorted(usage.matched & {"_key", "_value", "_headers"}) if literals else ():
         search = f"select 1 from main.{quote(topic)} where regexp_matches({column}::text, ?) limit 1"
         if db.execute(search, [escape_pattern(literals).pattern.decode()]).fetchall():

@@ -9,6 +9,7 @@ import sys
 import tempfile
 from collections.abc import Iterable
 from contextlib import closing
+from dataclasses import replace
 from functools import cache
 from pathlib import Path
 from typing import Final
@@ -24,11 +25,12 @@ from commands.clusters.arguments import client_of
 from commands.records.formulas import FormulaGuard
 from commands.schemas.locator import registry_of
 from commands.sql.columns import TypeOptions
-from commands.sql.errors import describe_missing_topic, explain_error
+from commands.sql.errors import describe_missing_topic, explain_error, is_type_error
 from commands.sql.escapes import DEFINE_UNESCAPE, describe_hidden_matches
 from commands.sql.files import describe_guesses, is_file, load_file
+from commands.sql.keys import DEFINE_UNQUOTE, describe_quoted_keys
 from commands.sql.output import FORMATS, print_result, write_result
-from commands.sql.scan import find_ranges, scan
+from commands.sql.scan import describe_open_transactions, find_ranges, scan
 from commands.sql.store import CHUNK_ROWS, Workspace
 from commands.sql.syntax import Bounds, Node, Query, quote
 from commands.sql.table import Context, Table
@@ -99,6 +101,7 @@ class _Loader:
         self._workspace, self._db, self._options = workspace, workspace.db, options
         self._get_serde = cache(self._open_serde)
         self._tables: list[Table] = []
+        self._warnings: list[str] = []
         self.topics: list[str] = []
 
     @property
@@ -115,16 +118,45 @@ class _Loader:
         """Returns the text of the query, whose names and types are valid."""
         self._db.execute("set TimeZone = 'UTC'; set enable_progress_bar = false; create schema latest")
         self._db.execute(DEFINE_UNESCAPE)
+        self._db.execute(DEFINE_UNQUOTE)
         query = Query(self._db, self._options.query)
         usage, types = find_usage(query.nodes, query.tables), self._parse_types()
         usage.names.update(name for path in types.types for name in (path, *path.split(".")))
         context = Context(self._workspace, usage, types)
+        try:
+            self._load_tables(query, context)
+        except duckdb.Error as error:
+            if not (is_type_error(error) and self._retry_with_untyped_unions(query, context, error)):
+                raise
+        finally:
+            for warning in self._warnings:
+                print(f"WARN {escape(warning)}.", file=sys.stderr)
+        return query.text
+
+    def _retry_with_untyped_unions(self, query: Query, context: Context, error: duckdb.Error) -> bool:
+        """Up to 0.6.0, unions were plain JSON. So a saved query may apply LIKE to a timestamp in one, for example."""
+        if not any(shape.is_union and shape.fields for table in self._tables for shape in table.shape.walk()):
+            return False
+        typed, self._tables, self._warnings = (self._tables, self._warnings), [], []
+        try:
+            self._load_tables(query, context._replace(usage=replace(context.usage, has_typed_unions=False)))
+        except duckdb.BinderException:
+            self._tables, self._warnings = typed
+            return False
+        cause = str(error).partition("\n")[0].partition(". ")[0]
+        self._warnings.append(
+            "Unions are read as plain JSON, whose times and decimals compare as text, because the query does not fit "
+            f"their types ({cause}). Cast the field, as in name::text"
+        )
+        return True
+
+    def _load_tables(self, query: Query, context: Context) -> None:
         names = {each["table_name"] for each in query.tables}
         files = set(filter(is_file, names))
         for name in sorted(files):
             table, warnings = load_file(context, name)
             self._tables.append(table)
-            _warn(name, warnings)
+            self._warn(name, warnings)
         parquet = {name for name in names if name.lower().endswith(".parquet") and Path(name).is_file()}
         if names - files - parquet or query.lists_tables:
             with client_of(self._options) as client:
@@ -134,10 +166,11 @@ class _Loader:
         except (duckdb.BinderException, duckdb.CatalogException):
             self._db.execute(query.text)  # It fails too, and also quotes the place in the query.
             raise
-        for path in types.types.keys() - types.used:
+        for path in context.types.types.keys() - context.types.used:
             raise ClientError(f"--type {path}: there is no such field{did_you_mean(path, self.list_names())}")
-        _warn(None, describe_guesses(query, files | set(self.topics)))
-        return query.text
+        self._warn(None, describe_guesses(query, files | set(self.topics)))
+        loaded = [table.name for table in self._tables if isinstance(table, TopicTable)]
+        self._warn(None, describe_quoted_keys(self._db, query.nodes, loaded))
 
     def _parse_types(self) -> TypeOptions:
         types = {}
@@ -170,7 +203,7 @@ class _Loader:
         if len(path) > 1 and (dotted := ".".join(path)) in self.topics:
             if not (found and [each.lower() for each in path[:-1]] == ["latest"]):
                 raise ClientError(f"Quote a topic's name that has a dot: {quote(dotted)}")
-            _warn(
+            self._warn(
                 None, [f"{dotted} has the last record of each key of {name}. The topic of that name is {quote(dotted)}"]
             )
         if len(found) > 1:
@@ -187,7 +220,7 @@ class _Loader:
             bounds = Bounds(low={**Bounds().low, "_time": bounds.low["_time"]})
         table = TopicTable(context, topic, self._get_serde, has_latest=has_latest)
         self._tables.append(table)
-        ranges, next_check = find_ranges(client, topic, bounds), 1
+        (ranges, open_transactions), next_check = find_ranges(client, topic, bounds), 1
         with (
             progress(f"Reading {topic}", sum(map(len, ranges.values()))) as on_progress,
             closing(scan(client, ranges, on_progress)) as batches,
@@ -199,9 +232,11 @@ class _Loader:
                     table.publish()
                     if context.types.used == context.types.types.keys() and query.has_enough_rows():
                         break
+            else:
+                self._warn(topic, [describe_open_transactions(open_transactions)] if open_transactions else [])
         table.publish()
-        _warn(topic, table.describe_problems())
-        _warn(topic, describe_hidden_matches(self._db, query, context.usage, topic))
+        self._warn(topic, table.describe_problems())
+        self._warn(topic, describe_hidden_matches(self._db, query, context.usage, topic))
 
     def _open_serde(self) -> Serde | ClientError:
         """Binary data may merely look as if it named a schema, so a missing registry does not fail the query."""
@@ -210,7 +245,5 @@ class _Loader:
         except ClientError as error:
             return error
 
-
-def _warn(table: str | None, problems: Iterable[str]) -> None:
-    for problem in problems:
-        print(f"WARN {escape(f'{table}: {problem}' if table else problem)}.", file=sys.stderr)
+    def _warn(self, table: str | None, problems: Iterable[str]) -> None:
+        self._warnings += (f"{table}: {problem}" if table else problem for problem in problems)

@@ -12,12 +12,13 @@ import re
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
-from functools import cached_property
-from typing import Any, Final, TypeAlias
+from functools import cached_property, partial
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from msgspec import Raw
 
-from commands.sql.usage import Usage
+from commands.sql.unions import UnionLayout, branches_of, find_newer_branches, has_containers
+from commands.sql.usage import FieldUsage
 from schemas import InvalidValueError
 from schemas.field_types import CONTAINERS, ELEMENT, FRACTIONS, INTEGERS, TIMES, FieldType, Kind
 
@@ -30,34 +31,75 @@ _NUMBER: Final = re.compile(r"-?(?:0|[1-9]\d*|Infinity)|NaN", re.ASCII)
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
+class Branch(NamedTuple):
+    resolution: Resolution
+    named: dict[str, Resolution]
+    """The fields of the union's struct that hold the branch's whole value."""
+
+
 class Resolution:
     """How one field of a writer's schema is read. Its members load late, because types may recurse."""
 
     def __init__(
-        self, writer: FieldType, newer: Sequence[FieldType], language: str, usage: Usage, path: tuple[str, ...] = ()
+        self,
+        writer: FieldType,
+        newer: Sequence[FieldType],
+        language: str,
+        usage: FieldUsage,
+        *,
+        is_branch: bool = False,
     ) -> None:
         """`newer` has the field's type in later versions, newest first."""
-        self._writer, self._newer, self._language, self._usage = writer, newer, language, usage
-        self.path = path
-        """The names of the fields that lead here."""
+        self._writer, self._newer, self._language = writer, newer, language
+        self.usage, self.path = usage, usage.path
         self.is_json = language == "JSON"
         self.reader = newer[0] if newer else writer
         self.type = writer
         """The type of the converted value."""
+        self.layout = None if is_branch or language != "AVRO" else self._find_layout()
+        """It is set if the field is an Avro union in some version."""
         self.convert: Convert = self._choose_conversion()
 
     @cached_property
     def members(self) -> dict[str, Resolution]:
+        """The fields of a record, or the ELEMENT of an array or a map."""
         if self.type.kind is Kind.RECORD:
             return {name: member for name, _, member, _ in self._fields}
-        if self.type.kind is Kind.UNION:
-            return {label: self._member(each, []) for label, each in self.type.members.items()}
         written = self._writer.members[ELEMENT] if self._writer.kind is self.type.kind else self._writer
         newer = [each.members[ELEMENT] for each in self._newer if each.kind is self.type.kind]
-        return {ELEMENT: self._member(written, newer)}
+        return {ELEMENT: Resolution(written, newer, self._language, self.usage.element())}
 
-    def _member(self, writer: FieldType, newer: Sequence[FieldType], *name: str) -> Resolution:
-        return Resolution(writer, newer, self._language, self._usage, (*self.path, *name))
+    @cached_property
+    def branches(self) -> dict[str, Branch]:
+        """By the writer's labels. The branches that only the newest version has follow, if they give columns."""
+        written = branches_of(self._writer)
+        found = {label: self._branch(each, find_newer_branches(each, self._newer)) for label, each in written.items()}
+        if self.layout and (self.layout.is_struct or not self.path):
+            known = {*found, *(each.resolution.reader.label for each in found.values())}
+            added = {label: each for label, each in branches_of(self.reader).items() if label not in known}
+            found |= {label: self._branch(each, []) for label, each in added.items()}
+        return found
+
+    def _branch(self, writer: FieldType, newer: list[FieldType]) -> Branch:
+        usage, names = self.usage._replace(is_in_union=True), []
+        resolve = partial(Resolution, writer, newer, self._language, is_branch=True)
+        if self.layout:
+            names = self.layout.find_names([*newer, writer])
+            if self.layout.is_struct and not names and writer.kind is not Kind.RECORD:
+                names = [(newer or [writer])[0].label]
+        return Branch(resolve(usage), {name: resolve(usage.member(name)) for name in names})
+
+    def _member(self, writer: FieldType, newer: Sequence[FieldType], name: str) -> Resolution:
+        return Resolution(writer, newer, self._language, self.usage.member(name))
+
+    def _find_layout(self) -> UnionLayout | None:
+        """A query that names a branch needs it also in the versions after the union has lost its other branches."""
+        versions = [*self._newer, self._writer]
+        is_union = any(each.kind is Kind.UNION for each in versions)
+        if not is_union and (self._writer.kind is Kind.MAP or not self.usage.next_steps):
+            return None
+        layout = UnionLayout(versions, self.usage)
+        return layout if is_union or layout.branch_names else None
 
     def _choose_conversion(self) -> Convert:
         writer, reader = self._writer, self.reader
@@ -68,15 +110,13 @@ class Resolution:
         if self._language == "PROTOBUF" and reader.kind is Kind.ARRAY and writer.kind not in (Kind.ARRAY, Kind.MAP):
             self.type = reader
             return lambda value: [self.members[ELEMENT].convert(value)]
-        if writer.name in _MESSAGES and self.path and not self._usage.steps_into(self.path[-1]):
+        if writer.name in _MESSAGES and self.path and not self.usage.query.steps_into(self.path[-1]):
             self.type, convert = _MESSAGES[writer.name]
             return convert
+        if self.layout:
+            return partial(self._union, self.layout, has_containers(writer))
         if writer.kind is Kind.RECORD:
             return self._record
-        if writer.kind is Kind.UNION and not self.path:
-            return self._event
-        if writer.kind is Kind.UNION:
-            return _unchanged if has_containers(writer) else self._union
         if writer.kind in CONTAINERS:
             return self._array if writer.kind is Kind.ARRAY else self._map
         if promote := _find_promotion(writer, reader, self._language):
@@ -101,7 +141,8 @@ class Resolution:
             elif index < len(newer[0].members):
                 fields.setdefault(name, (name, None, self._member(types[0], [], name), self._default(types, name)))
         for name in written.values():
-            if name not in fields and name.lower() in self._usage.names:  # The query uses a name from before a rename.
+            is_used = name.lower() in self.usage.query.names or name in self.usage.next_steps
+            if name not in fields and is_used:  # The query uses a name from before a rename.
                 fields[name] = (name, name, self._member(self._writer.members[name], [], name), None)
         return list(fields.values())
 
@@ -130,21 +171,22 @@ class Resolution:
     def _map(self, value: dict[str, Any]) -> dict[str, Any]:
         return dict(zip(value, self._array(list(value.values())), strict=True))
 
-    def _event(self, value: dict[str, Any]) -> Any:
-        """A topic with several types of events has a union of records. Its JSON names only the ambiguous ones."""
-        label = next(iter(value)) if len(value) == 1 else None
-        return value[label] if label in self.members and isinstance(value[label], dict) else value
-
-    def _union(self, value: Any) -> Any:
-        if isinstance(value, dict):
-            [(label, inner)] = value.items()
-            return self.members[label].convert(inner)
-        has_text = any(each.kind in (Kind.STRING, Kind.BYTES, Kind.ENUM) for each in self.type.members.values())
-        return value if has_text else _unquote(value)
-
-
-def has_containers(union: FieldType) -> bool:
-    return any(each.kind in CONTAINERS for each in union.members.values())
+    def _union(self, layout: UnionLayout, is_json: bool, value: Any) -> Any:
+        find_branch = self._writer.find_branch
+        label, inner = find_branch(value) if find_branch else (self._writer.label, value)
+        branch, named = self.branches[label]
+        if layout.is_struct:
+            fields = branch.convert(inner) if branch.type.kind is Kind.RECORD else {}
+            for name in layout.hidden_fields:
+                fields.pop(name, None)
+            return fields | {name: each.convert(inner) for name, each in named.items()}
+        has_label, converted = inner is not value, branch.convert(inner)
+        if named:
+            labelled = {name: each.convert(inner) for name, each in named.items()}
+            is_only_labelled = layout.keeps_label(converted) if has_label else not isinstance(converted, dict)
+            return labelled if is_only_labelled else converted | labelled
+        needs_label = is_json and layout.keeps_label(converted) if self.path else not isinstance(converted, dict)
+        return {label: converted} if has_label and needs_label else converted
 
 
 def _extend_histories(histories: list[_History], older: FieldType) -> dict[int, str]:

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Generator
-from typing import Final
+from typing import Final, NamedTuple
 
 from admin.columns import FetchedRecords
 from client.client import Client
 from client.errors import ClientError
-from client.offsets import EARLIEST, LATEST, READ_COMMITTED, leaders, offsets_at, offsets_since
+from client.offsets import EARLIEST, LATEST, READ_COMMITTED, Offsets, leaders, offsets_at, offsets_since
 from client.range_reader import RangeReader, damage_error
 from client.reader import FetchConfig
 from commands.sql.syntax import Bounds
@@ -21,17 +21,36 @@ SAMPLE: Final = 20
 STALL_S: Final = 30.0
 
 
-def find_ranges(client: Client, topic: str, bounds: Bounds) -> dict[TopicPartition, range]:
+class Ranges(NamedTuple):
+    offsets: dict[TopicPartition, range]
+    open_transactions: Offsets
+    """The offsets at which an open transaction ends a range early."""
+
+
+def find_ranges(client: Client, topic: str, bounds: Bounds) -> Ranges:
     """Timestamps need not rise, so an upper bound of the time ends no read."""
     low, high, every = bounds.low, bounds.high, list(leaders(client, [topic], "read"))
     partitions = [each for each in every if low["_partition"] <= each.partition <= high["_partition"]] or every[:1]
     first = offsets_at(client, partitions, EARLIEST)
     since = offsets_since(client, partitions, low["_time"])[0] if low["_time"] else first
-    ranges = {}
+    # The ends are read first, so that a record that arrives in between does not look like an open transaction.
+    ends = offsets_at(client, partitions, LATEST)
+    ranges, open_transactions = {}, {}
     for each, stable in offsets_at(client, partitions, LATEST, isolation=READ_COMMITTED).items():
         end = min(stable, max(high["_offset"] + 1, first[each] + SAMPLE))
         ranges[each] = range(max(first[each], min(max(since[each], low["_offset"]), end - SAMPLE)), end)
-    return {each: offsets for each, offsets in ranges.items() if offsets}
+        if max(stable, since[each], low["_offset"]) < min(ends[each], high["_offset"] + 1):
+            open_transactions[each] = stable
+    return Ranges({each: offsets for each, offsets in ranges.items() if offsets}, open_transactions)
+
+
+def describe_open_transactions(offsets: Offsets) -> str:
+    first, offset = min(offsets.items())
+    others = f", and of {len(offsets) - 1} more" if len(offsets) > 1 else ""
+    return (
+        f"an open transaction ends the read of partition {first.partition} at offset {offset}{others}. "
+        "Later records are left out, even committed ones"
+    )
 
 
 def scan(

@@ -7,14 +7,15 @@ occur in a field, `columns.py` counts them and chooses.
 from __future__ import annotations
 
 import operator
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from functools import reduce
 from typing import Annotated, Any, Final
 
 import msgspec
 
-from commands.sql.resolution import Resolution, has_containers
+from commands.sql.resolution import Resolution
+from commands.sql.unions import has_containers
 from commands.sql.usage import Usage
 from schemas.field_types import ELEMENT, FieldType, Kind
 
@@ -86,6 +87,11 @@ class Shape:
             self.fields[name] = Shape(is_opaque=not (depth or usage.uses([name])))
         return self.fields[name]
 
+    def walk(self) -> Iterator[Shape]:
+        yield self
+        for each in filter(None, (*(self.fields or {}).values(), self.element, self.entry)):
+            yield from each.walk()
+
 
 def add_value(shape: Shape, value: object, usage: Usage, depth: int = 0) -> None:
     if shape.is_opaque:
@@ -120,20 +126,15 @@ def add_schema(shape: Shape, field_: Resolution, usage: Usage, depth: int = 0) -
     shape.is_union |= field_.reader.kind is Kind.UNION
     if shape.is_opaque:
         return False
+    if (field_.layout or kind is Kind.UNION) and depth < DEPTH_MAX:
+        return _add_union(shape, field_, usage, depth)
     if kind is Kind.ANY or (not depth and kind is not Kind.RECORD) or _is_untyped_map(type_):
         shape.is_open = True
         return True
     if depth >= DEPTH_MAX or (depth and _stays_json(field_, usage, depth)):
         shape.is_opaque = True
-    elif kind is Kind.UNION:
-        shape.is_union = shape.is_open = True
-        is_open = [add_schema(shape, each, usage, depth) for each in field_.members.values()]
-        return any(is_open)
     elif kind is Kind.RECORD:
-        shape.fields = shape.fields or {}
-        members = [(shape.get_field(name, usage, depth), each) for name, each in field_.members.items()]
-        is_open = [add_schema(inner, each, usage, depth + 1) for inner, each in members if inner]
-        return any(is_open)
+        return _add_fields(shape, field_.members, usage, depth)
     elif kind is Kind.ARRAY:
         shape.element = shape.element or Shape()
         return add_schema(shape.element, field_.members[ELEMENT], usage, depth + 1)
@@ -143,6 +144,32 @@ def add_schema(shape: Shape, field_: Resolution, usage: Usage, depth: int = 0) -
     else:
         _add_scalar(shape, type_)
     return False
+
+
+def _add_fields(shape: Shape, fields: dict[str, Resolution], usage: Usage, depth: int) -> bool:
+    shape.fields = shape.fields or {}
+    members = [(shape.get_field(name, usage, depth), each) for name, each in fields.items()]
+    is_open = [add_schema(inner, each, usage, depth + 1) for inner, each in members if inner]
+    return any(is_open)
+
+
+def _add_union(shape: Shape, union: Resolution, usage: Usage, depth: int) -> bool:
+    layout, is_open = union.layout, False
+    shape.is_union = True
+    if not depth and union.type.kind is Kind.UNION and not usage.has_typed_unions:
+        return True
+    if layout and layout.is_struct:
+        for branch, named in union.branches.values():
+            fields = branch.members if branch.type.kind is Kind.RECORD else {}
+            fields = {name: each for name, each in fields.items() if name not in layout.hidden_fields}
+            is_open |= _add_fields(shape, fields | named, usage, depth)
+    elif layout and depth and (has_containers(union.type) or layout.branch_names):
+        shape.is_opaque = True
+    else:
+        shape.is_open |= union.is_json and (union.usage.is_json or not union.usage.next_steps)
+        for branch, _ in union.branches.values():
+            is_open |= add_schema(shape, branch, usage, depth)
+    return is_open
 
 
 def _add_scalar(shape: Shape, type_: FieldType) -> None:
@@ -165,10 +192,9 @@ def _is_untyped_map(type_: FieldType) -> bool:
 
 
 def _stays_json(field_: Resolution, usage: Usage, depth: int) -> bool:
-    """A recursive record is expanded only as far as the query names it. Avro wraps some records of a union."""
-    if field_.type.kind is Kind.UNION:
-        return has_containers(field_.type) and not field_.is_json
+    """A recursive record is expanded only as far as the query names it."""
     is_named = usage.spells_out(field_.path) and usage.steps_into(field_.path[-1]) and depth <= _RECURSION_DEPTH
+    is_named |= field_.usage.is_in_union and bool(field_.usage.next_steps)
     return field_.type.kind is Kind.RECORD and not is_named and _is_recursive(field_.type)
 
 

@@ -32,6 +32,7 @@ _INTEGERS: Final = {
 _STORED: Final = {
     **_INTEGERS,
     "_key": _TEXT.format("_key"),
+    "key_bytes": "key_bytes",
     "_value": _TEXT.format("_value"),
     "_headers": "decode(_headers)::json",
     "resolved": "decode(resolved)",

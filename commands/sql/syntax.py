@@ -43,6 +43,23 @@ def walk(tree: object) -> Iterator[Node]:
         yield from walk(each)
 
 
+def operands(node: Node) -> Iterator[Node]:
+    """Yields the nearest expressions inside a node. Of a function, the arguments come first."""
+    for value in {"arguments": [], **node}.values():
+        for each in value if isinstance(value, list) else [value]:
+            if isinstance(each, dict):
+                yield from [each] if "class" in each else operands(each)
+
+
+def calls(node: Node, functions: re.Pattern[str]) -> bool:
+    return bool(functions.fullmatch(node.get("function_name", "").lower()))
+
+
+def literal_of(node: Node) -> str:
+    """Returns the text of a constant, and "" for any other node."""
+    return str(node.get("literal", {}).get("text", ""))
+
+
 class Query:
     def __init__(self, db: duckdb.DuckDBPyConnection, text: str) -> None:
         self._db = db

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
 import msgspec
@@ -29,12 +29,14 @@ class Context(NamedTuple):
 
 
 class Table:
-    def __init__(self, context: Context, name: str, origin: Origin, meta: list[str]) -> None:
-        """`meta` has the columns of META that the view shows."""
+    def __init__(
+        self, context: Context, name: str, origin: Origin, meta: list[str], hidden: Sequence[str] = ()
+    ) -> None:
+        """`meta` has the columns of META that the view shows, and `hidden` those that are only stored."""
         self._context, self._origin, self._meta = context, origin, meta
         self.name = name
         self.shape = shapes.Shape(fields={})
-        self.store = RowStore(context.workspace, meta or ["_value"])
+        self.store = RowStore(context.workspace, [*(meta or ["_value"]), *hidden])
         self._check = shapes.compile_check(self.shape)
         self._misses = 0
         self._warnings: list[str] = []
@@ -91,8 +93,5 @@ class Table:
     def list_names(self) -> Iterator[str]:
         """Yields the names of all columns and nested fields, also of those that the query does not use."""
         yield from META if self._meta else ()
-        stack = [self.shape]
-        while stack:
-            shape = stack.pop()
+        for shape in self.shape.walk():
             yield from shape.fields or ()
-            stack += filter(None, (*(shape.fields or {}).values(), shape.element, shape.entry))

@@ -19,6 +19,7 @@ from commands.sql.columns import Origin
 from commands.sql.resolution import Resolution
 from commands.sql.syntax import quote
 from commands.sql.table import META, Context, Table
+from commands.sql.usage import FieldUsage
 from commands.sql.versions import SchemaVersions
 from common.quantities import pluralize
 
@@ -28,13 +29,15 @@ class TopicTable(Table):
         self, context: Context, topic: str, get_serde: Callable[[], Serde | ClientError], *, has_latest: bool
     ) -> None:
         needed = {"_value", *(META[:4] if has_latest else ())}
-        super().__init__(context, topic, Origin.TOPIC, [n for n in META if n in needed or context.usage.uses([n])])
+        meta = [name for name in META if name in needed or context.usage.uses([name])]
+        super().__init__(context, topic, Origin.TOPIC, meta, ["key_bytes"] * has_latest)
         self._get_serde, self._has_latest = get_serde, has_latest
         self._versions: SchemaVersions | None = None
         self._resolutions: dict[tuple[SchemaId, str | None], tuple[Resolution, bool]] = {}
         """For each schema and message, also whether it leaves types open."""
         self._undecoded: Counter[tuple[str, str]] = Counter()
         self._versions_error: ClientError | None = None
+        self._has_decoded_keys = False
         self.count = 0
 
     def add(self, records: FetchedRecords) -> None:
@@ -48,6 +51,8 @@ class TopicTable(Table):
             "_headers": lambda: list(map(_headers_json, headers)),
         }
         columns = {name: getters[name]() for name in self._meta}
+        if self._has_latest:
+            columns["key_bytes"] = records.keys()
         has_schema_header = any(headers) and any(schema_header("value", each) for each in headers)
         if not has_schema_header and self.all_fit(values):
             columns |= {"is_object": [True] * len(values), "resolved": [None] * len(values)}
@@ -64,8 +69,8 @@ class TopicTable(Table):
             self._context.workspace.db.execute(f"""create or replace view latest.{quote(self.name)} as {select}
                 where _value is not null and (_partition, _offset) in (
                     select unnest(arg_max((p, o), (coalesce(t, '-infinity'), p))) from (
-                        select _key, _partition p, max(_offset) o, arg_max_null(_time, _offset) t from {source}
-                        where _key is not null group by all) group by _key)""")
+                        select key_bytes, _partition p, max(_offset) o, arg_max_null(_time, _offset) t from {source}
+                        where key_bytes is not null group by all) group by key_bytes)""")
         return select, source
 
     def describe_problems(self) -> Iterator[str]:
@@ -73,7 +78,16 @@ class TopicTable(Table):
             yield f"{pluralize(count, part)} not decoded{cause}"
         if self._versions_error and len(self._resolutions) > 1:
             yield f"defaults and aliases are not applied, because the versions are unknown: {self._versions_error}"
+        if self._has_latest and self._has_decoded_keys and (count := self._count_repeated_keys()):
+            yield (
+                f"latest has several rows for {pluralize(count, 'key')}. Their bytes differ, as with two versions of "
+                "a schema, so compaction keeps each of them too"
+            )
         yield from super().describe_problems()
+
+    def _count_repeated_keys(self) -> int:
+        repeated = f"select 1 from latest.{quote(self.name)} group by _key having count(*) > 1"
+        return int(self._context.workspace.db.execute(f"select count(*) from ({repeated})").fetchall()[0][0])
 
     def _read_value(self, value: Data, headers: Headers) -> tuple[Data, bool, Data]:
         """Returns the text of `_value`, whether it is an object, and its resolved form if that differs."""
@@ -102,12 +116,14 @@ class TopicTable(Table):
                 newer = self._versions.find_newer_types(*key)
             except ClientError as error:
                 newer, self._versions_error = [], error
-            resolution = Resolution(writer.value_type(decoded.message), newer, decoded.schema_type, usage)
+            root = FieldUsage(usage, usage.accesses)
+            resolution = Resolution(writer.value_type(decoded.message), newer, decoded.schema_type, root)
             self._resolutions[key] = resolution, shapes.add_schema(self.shape, resolution, usage)
         return self._resolutions[key]
 
     def _decode_key(self, key: Data, headers: Headers) -> Data:
         decoded = self._decode(key, headers, "key")
+        self._has_decoded_keys |= decoded is not None
         return key if decoded is None else decoded.json
 
     def _decode(self, data: Data, headers: Headers, part: str) -> Decoded | None:

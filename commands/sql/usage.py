@@ -9,9 +9,10 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
-from typing import Final
+from typing import Final, NamedTuple
 
-from commands.sql.syntax import Node, walk
+from commands.sql.lineage import Access, Lineage
+from commands.sql.syntax import Node, calls, operands, walk
 
 _SORTING: Final = re.compile(
     r"(arg_?)?(min|max)(_by|_null)?|greatest|least|median|quantile.*|(list|array)_(min|max|.*sort)"
@@ -38,6 +39,10 @@ class Usage:
     """Names whose values are compared for equality, or used as text, without a cast."""
     spellings: set[str] = field(default_factory=set)
     """The names in the letter case of the query."""
+    accesses: set[Access] = field(default_factory=set)
+    """The paths from columns to the nested fields that the query uses."""
+    has_typed_unions: bool = True
+    """False for a query that is valid only if the values of Avro unions are plain JSON."""
 
     def uses(self, path: Sequence[str]) -> bool:
         """Tells whether the result may depend on a field such as `("customer", "city")`."""
@@ -57,8 +62,34 @@ class Usage:
         return not self.sorted.isdisjoint((name.lower(), "*"))
 
 
+class FieldUsage(NamedTuple):
+    """How a query uses one field."""
+
+    query: Usage
+    accesses: set[Access]
+    """The accesses that reach the field, each with its remaining steps."""
+    path: tuple[str, ...] = ()
+    """The names of the fields that lead here."""
+    is_in_union: bool = False
+
+    @property
+    def next_steps(self) -> set[str]:
+        return {step for each in self.accesses for step in each.steps[:1]}
+
+    @property
+    def is_json(self) -> bool:
+        return not self.query.has_typed_unions or any(each.is_json for each in self.accesses)
+
+    def member(self, name: str) -> FieldUsage:
+        reaching = {each for each in self.accesses if each.steps and each.steps[0].lower() == name.lower()}
+        return self._replace(accesses=reaching, path=(*self.path, name)).element()
+
+    def element(self) -> FieldUsage:
+        return self._replace(accesses={each._replace(steps=each.steps[1:]) for each in self.accesses if each.steps})
+
+
 def find_usage(nodes: list[Node], tables: list[Node]) -> Usage:
-    usage = Usage()
+    usage = Usage(accesses=Lineage(nodes).find_all())
     whole_rows = {(each["alias"] or each["table_name"]).lower() for each in tables}
     aliases: dict[str, list[Node]] = {}
     for each in nodes:
@@ -80,8 +111,8 @@ def find_usage(nodes: list[Node], tables: list[Node]) -> Usage:
         for operand in _find_sorted(each):
             usage.sorted.update(_find_sources(operand, dict(aliases)))
         kind = each.get("type")
-        if kind in ("COMPARE_EQUAL", "COMPARE_NOTEQUAL", "COMPARE_IN", "COMPARE_NOT_IN") or _calls(each, _MATCHING):
-            usage.matched.update(name for operand in _operands(each) for name in _find_sources(operand, dict(aliases)))
+        if kind in ("COMPARE_EQUAL", "COMPARE_NOTEQUAL", "COMPARE_IN", "COMPARE_NOT_IN") or calls(each, _MATCHING):
+            usage.matched.update(name for operand in operands(each) for name in _find_sources(operand, dict(aliases)))
     usage.names = usage.whole | usage.prefixes
     return usage
 
@@ -93,15 +124,11 @@ def _find_references(node: Node) -> Iterator[list[str]]:
         yield path[:-1]  # `city.upper()` is `upper(city)`.
 
 
-def _calls(node: Node, functions: re.Pattern[str]) -> bool:
-    return bool(functions.fullmatch(node.get("function_name", "").lower()))
-
-
 def _find_sorted(node: Node) -> Iterator[Node]:
     """Yields the expressions whose order matters to this node."""
     kind = str(node.get("type"))
-    if "LESSTHAN" in kind or "GREATERTHAN" in kind or "BETWEEN" in kind or _calls(node, _SORTING):
-        yield from _operands(node)
+    if "LESSTHAN" in kind or "GREATERTHAN" in kind or "BETWEEN" in kind or calls(node, _SORTING):
+        yield from operands(node)
     if node.get("show_type") == "SUMMARY":
         yield {"class": "STAR"}
     yield from (each["expression"] for each in node.get("orders", ()) if "expression" in each)
@@ -110,14 +137,6 @@ def _find_sorted(node: Node) -> Iterator[Node]:
             if (position := expression.get("literal", {}).get("text", "")).isdecimal():
                 selected: list[Node] = next((each["select_list"] for each in walk(node) if "select_list" in each), [])
                 yield from selected[int(position) - 1 : int(position)] or selected
-
-
-def _operands(node: Node) -> Iterator[Node]:
-    """Yields the nearest expressions inside a node."""
-    for value in node.values():
-        for each in value if isinstance(value, list) else [value]:
-            if isinstance(each, dict):
-                yield from [each] if "class" in each else _operands(each)
 
 
 def _find_sources(expression: Node, aliases: dict[str, list[Node]]) -> Iterator[str]:
@@ -129,8 +148,8 @@ def _find_sources(expression: Node, aliases: dict[str, list[Node]]) -> Iterator[
         yield name
         for each in aliases.pop(name, ()):
             yield from _find_sources(each, aliases)
-    if expression.get("type") in ("STRUCT_EXTRACT", "ARRAY_EXTRACT") or _calls(expression, re.compile("->>?")):
-        yield from (each["literal"].get("text", "").lower() for each in _operands(expression) if "literal" in each)
-    if kind in ("OPERATOR", "CASE") or _calls(expression, _PASSING):
-        for each in _operands(expression):
+    if expression.get("type") in ("STRUCT_EXTRACT", "ARRAY_EXTRACT") or calls(expression, re.compile("->>?")):
+        yield from (each["literal"].get("text", "").lower() for each in operands(expression) if "literal" in each)
+    if kind in ("OPERATOR", "CASE") or calls(expression, _PASSING):
+        for each in operands(expression):
             yield from _find_sources(each, aliases)

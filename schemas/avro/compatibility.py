@@ -11,7 +11,7 @@ from schemas.limits import MAX_INCOMPATIBILITIES, Walk, comparison_budget, finis
 from schemas.schema import Incompatibility, Sides
 
 # The writer types that each reader type accepts besides its own.
-_PROMOTIONS = {
+PROMOTIONS = {
     "long": ("int",),
     "float": ("int", "long"),
     "double": ("int", "long", "float"),
@@ -110,7 +110,7 @@ class _Comparison:
         elif reader.kind == writer.kind and reader.members:
             step = "items" if reader.kind == "array" else "values"
             faults = yield self.compare(reader.members[0], writer.members[0], place.then(step))
-        elif reader.kind != writer.kind and writer.kind not in _PROMOTIONS.get(reader.kind, ()):
+        elif reader.kind != writer.kind and writer.kind not in PROMOTIONS.get(reader.kind, ()):
             faults = [self._mismatch(reader, writer, place)]
         return faults
 
@@ -139,7 +139,7 @@ class _Comparison:
             index = self._branches[union] = {}
             for branch in union.members:
                 names = (f"name {branch.short_name}", *(f"alias {alias}" for alias in branch.aliases))
-                for key in names if branch.name else (branch.kind, *_PROMOTIONS.get(branch.kind, ())):
+                for key in names if branch.name else (branch.kind, *PROMOTIONS.get(branch.kind, ())):
                     self._budget.spend()
                     index.setdefault(key, []).append(branch)
         keys = (f"name {writer.short_name}", f"alias {writer.name}") if writer.name else (writer.kind,)

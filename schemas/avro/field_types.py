@@ -17,11 +17,25 @@ _RENAMED = {"int": Kind.INT32, "long": Kind.INT64, "fixed": Kind.BYTES}
 
 def field_type(type_: Type) -> FieldType:
     if type_.kind == "union":
-        branches = [each for each in type_.members if each.kind != "null"]
-        is_nullable = len(branches) < len(type_.members)
-        if len(branches) > 1:
-            return FieldType(Kind.UNION, is_nullable, load_members=lambda: {b.label: field_type(b) for b in branches})
-        return replace(field_type(branches[0]) if branches else FieldType(Kind.NULL), is_nullable=is_nullable)
+        return _of_union(type_)
+    return replace(_of_branch(type_), label=type_.label, label_aliases=type_.aliases)
+
+
+def _of_union(union: Type) -> FieldType:
+    branches = [each for each in union.members if each.kind != "null"]
+    is_nullable = len(branches) < len(union.members)
+    if len(branches) < 2:
+        return replace(field_type(branches[0] if branches else Type("null")), is_nullable=is_nullable)
+    encoder = Encoder(Form.PLAIN)
+    return FieldType(
+        Kind.UNION,
+        is_nullable,
+        find_branch=lambda value: encoder.union(union).find_branch(value),
+        load_members=lambda: {each.label: field_type(each) for each in branches},
+    )
+
+
+def _of_branch(type_: Type) -> FieldType:
     logical = logical_type(type_)
     if logical == "decimal":
         return FieldType(Kind.DECIMAL, False, type_.properties["precision"], type_.properties.get("scale", 0))

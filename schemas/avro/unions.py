@@ -6,7 +6,9 @@ and an object the record that needs no defaults. Any other tie is ambiguous, and
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from decimal import Decimal
 from typing import Any, TypeAlias
 
@@ -92,6 +94,25 @@ class Union:
             return list(self._bare(out, value, depth, [], known=index)) != [index]
         except AmbiguousBranchError:
             return True
+
+    def find_branch(self, value: Any) -> tuple[str, Any]:
+        """Returns the label of a decoded value's branch, and the bare value.
+
+        A decoded record has all its fields, so most values need no trial encoding."""
+        indexes = self._candidates.get(type(value), [])
+        if isinstance(value, dict):
+            indexes = [
+                each
+                for each in indexes
+                if self._branches[each].kind == "map" or self._branches[each].fields.keys() == value.keys()
+            ]
+            if self._named(value) and (not indexes or self._has_needed_name(Output(sys.maxsize), value, 0)):
+                [(label, inner)] = value.items()
+                return label, inner
+        if len(indexes) > 1:  # The decoder has made these trials within its limit, so they need no other.
+            with suppress(AmbiguousBranchError):
+                indexes = [each for each in self._bare(Output(sys.maxsize), value, 0, []) if each in indexes] or indexes
+        return self._branches[indexes[0]].label, value
 
     def _choose(self, out: Output, value: Any, depth: int, errors: list[Any]) -> _Fits:
         if not self._named(value):

@@ -6,7 +6,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from schemas.field_types import ELEMENT, FieldType, Kind
+from schemas.field_types import CONTAINERS, ELEMENT, TIMES, FieldType, Kind
 from schemas.json_schema.nodes import Node
 
 _KINDS = {
@@ -22,8 +22,8 @@ _FORMATS = {"date": Kind.DATE, "time": Kind.TIME, "date-time": Kind.TIMESTAMP, "
 _OF_CONSTANTS = {str: "string", int: "integer", bool: "boolean", type(None): "null", dict: "object", list: "array"}
 
 
-def field_type(node: Node | None) -> FieldType:
-    nodes = _parts(node, ("allOf", "anyOf", "oneOf"))
+def field_type(*alternatives: Node) -> FieldType:
+    nodes = list(dict.fromkeys(part for each in alternatives for part in _parts(each, ("allOf", "anyOf", "oneOf"))))
     names = dict.fromkeys(name for each in nodes for name in _type_names(each))
     branches = {name: _of_name(name, nodes) for name in names if name != "null"}
     if not names:
@@ -60,8 +60,8 @@ def _of_name(name: str, nodes: list[Node]) -> FieldType:
         return FieldType(Kind.RECORD, load_members=lambda: _properties(nodes))
     if name in ("object", "array"):
         keyword, kind = ("items", Kind.ARRAY) if name == "array" else ("additionalProperties", Kind.MAP)
-        element = next((each.keywords[keyword] for each in nodes if keyword in each.keywords), None)
-        return FieldType(kind, load_members=lambda: {ELEMENT: field_type(element)})
+        elements = [each.keywords[keyword] for each in nodes if keyword in each.keywords]
+        return FieldType(kind, load_members=lambda: {ELEMENT: _common_type(elements)})
     return FieldType(_KINDS[name])
 
 
@@ -80,15 +80,27 @@ def _constants(node: Node) -> list[Any]:
 
 def _properties(nodes: list[Node]) -> dict[str, FieldType]:
     required = {name for each in _parts(nodes[0], ("allOf",)) for name in each.keywords.get("required", ())}
-    found: dict[str, FieldType] = {}
+    definitions: dict[str, list[Node]] = {}
     for node in nodes:
         for name, child in node.keywords.get("properties", {}).items():
-            type_ = field_type(child)
-            if name in found and found[name].kind not in (type_.kind, Kind.ANY):
-                type_ = found[name] if type_.kind is Kind.ANY else field_type(None)
-            has_default = isinstance(child.source, dict) and "default" in child.source
-            default = partial(child.source.get, "default") if has_default else None
-            found[name] = replace(
-                type_, is_required=name in required, is_optional=name not in required, load_default=default
-            )
+            definitions.setdefault(name, []).insert(0, child)
+    found = {}
+    for name, children in definitions.items():
+        sources = (each.source for each in children if isinstance(each.source, dict) and "default" in each.source)
+        default = next((partial(each.get, "default") for each in sources), None)
+        found[name] = replace(
+            _common_type(children), is_required=name in required, is_optional=name not in required, load_default=default
+        )
     return found
+
+
+def _common_type(definitions: list[Node]) -> FieldType:
+    """Returns the type of a property or an element that several branches define."""
+    types = {each.kind: each for each in map(field_type, reversed(definitions)) if each.kind is not Kind.ANY}
+    if len(types) == 1:
+        [(kind, type_)] = types.items()
+        return field_type(*definitions) if kind in CONTAINERS and len(definitions) > 1 else type_
+    if types and types.keys() <= {Kind.STRING, *TIMES}:
+        is_nullable = any(each.is_nullable for each in types.values())
+        return FieldType(Kind.UNION, is_nullable, load_members=lambda: {str(kind): types[kind] for kind in types})
+    return field_type()
