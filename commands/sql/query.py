@@ -135,7 +135,7 @@ class _Loader:
 
     def _retry_with_untyped_unions(self, query: Query, context: Context, error: duckdb.Error) -> bool:
         """Up to 0.6.0, unions were plain JSON. So a saved query may apply LIKE to a timestamp in one, for example."""
-        if not any(shape.is_union and shape.fields for table in self._tables for shape in table.shape.walk()):
+        if not any(shape.has_json_form and shape.fields for table in self._tables for shape in table.shape.walk()):
             return False
         typed, self._tables, self._warnings = (self._tables, self._warnings), [], []
         try:
@@ -145,8 +145,8 @@ class _Loader:
             return False
         cause = str(error).partition("\n")[0].partition(". ")[0]
         self._warnings.append(
-            "Unions are read as plain JSON, whose times and decimals compare as text, because the query does not fit "
-            f"their types ({cause}). Cast the field, as in name::text"
+            "Unions and recursive values are read as plain JSON, whose times and decimals compare as text, because "
+            f"the query does not fit their types ({cause}). Cast the field, as in name::text"
         )
         return True
 

@@ -81,7 +81,7 @@ class Resolution:
         return found
 
     def _branch(self, writer: FieldType, newer: list[FieldType]) -> Branch:
-        usage, names = self.usage._replace(is_in_union=True), []
+        usage, names = self.usage, []
         resolve = partial(Resolution, writer, newer, self._language, is_branch=True)
         if self.layout:
             names = self.layout.find_names([*newer, writer])
@@ -140,10 +140,11 @@ class Resolution:
                 fields.setdefault(name, (name, written[index], member, self._default(types[:1], name)))
             elif index < len(newer[0].members):
                 fields.setdefault(name, (name, None, self._member(types[0], [], name), self._default(types, name)))
-        for name in written.values():
+        for index, name in written.items():
             is_used = name.lower() in self.usage.query.names or name in self.usage.next_steps
             if name not in fields and is_used:  # The query uses a name from before a rename.
-                fields[name] = (name, name, self._member(self._writer.members[name], [], name), None)
+                types = [each for then, each in histories[index] if then == name]
+                fields[name] = (name, name, self._member(types[-1], types[:-1], name), None)
         return list(fields.values())
 
     def _default(self, types: list[FieldType], name: str) -> Any:

@@ -67,6 +67,8 @@ class Shape:
     """Some numbers are strings, which keep all digits."""
     is_union: bool = False
     """A schema allows several types, so none of them is odd."""
+    has_json_form: bool = False
+    """It is a union or a recursive record, which a query may treat as plain JSON."""
     is_open: bool = False
     """A schema allows any object, so its fields are no fixed set."""
     is_cut: bool = False
@@ -131,7 +133,9 @@ def add_schema(shape: Shape, field_: Resolution, usage: Usage, depth: int = 0) -
     if kind is Kind.ANY or (not depth and kind is not Kind.RECORD) or _is_untyped_map(type_):
         shape.is_open = True
         return True
-    if depth >= DEPTH_MAX or (depth and _stays_json(field_, usage, depth)):
+    is_recursive = bool(depth) and _is_unnamed_recursion(field_, usage, depth)
+    shape.has_json_form |= is_recursive
+    if depth >= DEPTH_MAX or (is_recursive and (field_.usage.is_json or not field_.usage.next_steps)):
         shape.is_opaque = True
     elif kind is Kind.RECORD:
         return _add_fields(shape, field_.members, usage, depth)
@@ -156,6 +160,7 @@ def _add_fields(shape: Shape, fields: dict[str, Resolution], usage: Usage, depth
 def _add_union(shape: Shape, union: Resolution, usage: Usage, depth: int) -> bool:
     layout, is_open = union.layout, False
     shape.is_union = True
+    shape.has_json_form |= layout is not None or not depth
     if not depth and union.type.kind is Kind.UNION and not usage.has_typed_unions:
         return True
     if layout and layout.is_struct:
@@ -191,10 +196,9 @@ def _is_untyped_map(type_: FieldType) -> bool:
     return type_.kind is Kind.MAP and type_.members[ELEMENT].kind is Kind.ANY
 
 
-def _stays_json(field_: Resolution, usage: Usage, depth: int) -> bool:
-    """A recursive record is expanded only as far as the query names it."""
+def _is_unnamed_recursion(field_: Resolution, usage: Usage, depth: int) -> bool:
+    """A recursive record is expanded only as far as the query names it. A name with dots always counts."""
     is_named = usage.spells_out(field_.path) and usage.steps_into(field_.path[-1]) and depth <= _RECURSION_DEPTH
-    is_named |= field_.usage.is_in_union and bool(field_.usage.next_steps)
     return field_.type.kind is Kind.RECORD and not is_named and _is_recursive(field_.type)
 
 

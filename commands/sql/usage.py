@@ -42,7 +42,7 @@ class Usage:
     accesses: set[Access] = field(default_factory=set)
     """The paths from columns to the nested fields that the query uses."""
     has_typed_unions: bool = True
-    """False for a query that is valid only if the values of Avro unions are plain JSON."""
+    """False for a query that is valid only if unions and recursive values are plain JSON."""
 
     def uses(self, path: Sequence[str]) -> bool:
         """Tells whether the result may depend on a field such as `("customer", "city")`."""
@@ -70,7 +70,6 @@ class FieldUsage(NamedTuple):
     """The accesses that reach the field, each with its remaining steps."""
     path: tuple[str, ...] = ()
     """The names of the fields that lead here."""
-    is_in_union: bool = False
 
     @property
     def next_steps(self) -> set[str]:

@@ -96,7 +96,7 @@ def test_a_query_that_needs_a_time_as_text_runs_with_a_warning(events):
     values = [{"cents": 1, "sold": "2026-03-02T08:00:00Z", "tags": []}]
     events.fill_with_schemas("as_text", "AVRO", [(json.dumps([FIRST, *OTHERS]), values)])
     assert events.rows("select count(*) from as_text where sold like '2026-03-02T%'") == [[1]]
-    assert events.errors.count("WARN") == 1 and "Unions are read as plain JSON" in events.errors
+    assert events.errors.count("WARN") == 1 and "are read as plain JSON" in events.errors
     assert events.run("select sum(sold) from as_text")[0] == 1 and "sum(TIMESTAMP" in events.errors
     assert events.run("select e.totl from in_field")[0] == 1 and "did you mean total?" in events.errors
 
