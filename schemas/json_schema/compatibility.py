@@ -92,7 +92,11 @@ class _Comparison:
 
     def _shapes_differ(self, reader: Shape, writer: Shape) -> Faults:
         if reader.kind in COMBINED and writer.kind in COMBINED:
-            return (yield from self._compare_combined(reader, writer))
+            found = yield from self._compare_combined(reader, writer)
+            # A type with an enum is an `allOf`. Confluent's registry looks for a branch for each of the two, and so
+            # refuses to make it optional. One branch that accepts both is enough.
+            is_widened = found and writer.kind == "allOf" and reader.kind != "allOf"
+            return [] if is_widened and not (yield from self._kinds_differ(reader, writer)) else found
         if reader.kind != writer.kind:
             return (yield from self._kinds_differ(reader, writer))
         faults: list[Fault] = []

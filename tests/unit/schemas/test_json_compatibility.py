@@ -90,6 +90,7 @@ def test_each_change_has_the_expected_verdict(old: Any, new: Any, expected: str)
         ({"enum": [1, 2]}, {"enum": [1]}, "ENUM_ARRAY_NARROWED"),
         (STRING | {"enum": ["a", "b"]}, STRING | {"enum": ["a"]}, "COMBINED_TYPE_SUBSCHEMAS_CHANGED"),
         (STRING, STRING | {"enum": ["a"]}, "TYPE_CHANGED"),
+        ({"oneOf": [NULL, STRING | {"const": "a"}]}, STRING | {"const": "a"}, "COMBINED_TYPE_CHANGED"),
         ({"oneOf": [NULL, STRING, NUMBER]}, {"oneOf": [STRING, NULL]}, "SUM_TYPE_NARROWED"),
         ({"allOf": [STRING]}, {"allOf": [STRING, {"enum": ["a"]}]}, "PRODUCT_TYPE_EXTENDED"),
         ({"anyOf": [NULL, STRING]}, {"oneOf": [NULL, STRING]}, "COMBINED_TYPE_CHANGED"),
@@ -172,3 +173,14 @@ def test_confluents_rules_allow_these_changes_although_old_values_do_not_fit(old
     assert verdict(old, new) == ""
     assert jsonschema.Draft7Validator(old).is_valid(value)
     assert not jsonschema.Draft7Validator(new).is_valid(value)
+
+
+def test_an_enum_may_become_optional_as_pydantic_writes_it() -> None:
+    def model(color: Any, *symbols: str) -> dict[str, Any]:
+        return holding(color=color) | {"$defs": {"Color": STRING | {"enum": symbols, "title": "Color"}}}
+
+    required = {"$ref": "#/$defs/Color"}
+    optional = {"anyOf": [required, NULL], "default": None}
+    assert verdict(model(required, "red", "blue"), model(optional, "red", "blue")) == ""
+    assert verdict(model(required, "red", "blue"), model(optional, "red")) == "COMBINED_TYPE_SUBSCHEMAS_CHANGED"
+    assert verdict(model(optional, "red"), model(required, "red")) == "COMBINED_TYPE_CHANGED"
