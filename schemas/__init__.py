@@ -8,11 +8,17 @@ imports a language and its libraries when a schema of that language is first par
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from types import MappingProxyType
 
-from schemas.errors import InvalidSchemaError, InvalidValueError, MissingReferenceError, NotJsonError, shown
+from schemas.errors import (
+    InvalidSchemaError,
+    InvalidValueError,
+    MissingReferenceError,
+    NotJsonError,
+    describe_conflict,
+    shown,
+)
 from schemas.limits import check_size, translate_limit_errors
-from schemas.schema import Incompatibility, Schema
+from schemas.schema import Incompatibility, References, Schema
 
 __all__ = [
     "SCHEMA_TYPES",
@@ -29,27 +35,30 @@ SCHEMA_TYPES = ("AVRO", "JSON", "PROTOBUF")
 
 
 def parse(
-    schema_type: str, text: str, references: Mapping[str, Schema] = MappingProxyType({}), *, stored: bool = False
+    schema_type: str, text: str, references: Mapping[str, Schema] | References = (), *, stored: bool = False
 ) -> Schema:
     """Parses a schema, or raises InvalidSchemaError.
 
     `references` has the direct references by their names; each of them brings its own. Pass `stored` for a schema that
     a registry has accepted already: older registries accepted faults that a new schema must not have, such as an Avro
-    default of the wrong type.
+    default of the wrong type, or two definitions of one name.
     """
     if schema_type not in SCHEMA_TYPES:
         raise InvalidSchemaError(f"The schema type {shown(schema_type)} is none of {', '.join(SCHEMA_TYPES)}.")
-    for name, reference in references.items():
+    references = list(references.items() if isinstance(references, Mapping) else references)
+    for name, reference in references:
         if reference.schema_type != schema_type:
             raise InvalidSchemaError(f"The reference {shown(name)} is {reference.schema_type}, not {schema_type}.")
     with translate_limit_errors(InvalidSchemaError):
         check_size(len(text), "schema")
         schema = _schema_class(schema_type)(text.removeprefix("\ufeff"), references, stored)
         check_size(len(schema.text), "canonical form of the schema")
+        if references and not stored and (conflict := schema.find_conflict()) is not None:
+            raise InvalidSchemaError(describe_conflict(conflict))
     return schema
 
 
-def _schema_class(schema_type: str) -> Callable[[str, Mapping[str, Schema], bool], Schema]:
+def _schema_class(schema_type: str) -> Callable[[str, References, bool], Schema]:
     if schema_type == "AVRO":
         from schemas.avro.schema import AvroSchema
 

@@ -65,6 +65,13 @@ class MismatchError(Exception):
         return f"{subject} {'has' if path else 'is'} {shown(self._value[0])}, which {self._cause}."
 
 
+def describe_conflict(name: str) -> str:
+    return (
+        f"The schema and its references define {shown(name)} in different ways: "
+        "register versions of them that all refer to the same version of it."
+    )
+
+
 def shown(value: object) -> str:
     """Formats user input for a message: shortened, quoted, and without control characters."""
     if value is None or isinstance(value, bool):

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Mapping
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any, ClassVar, NamedTuple, Self
+from typing import Any, ClassVar, NamedTuple, Self, TypeAlias
 
 from schemas import json_values
 from schemas.errors import InvalidSchemaError, InvalidValueError
@@ -18,6 +18,9 @@ from schemas.limits import (
     describe_limit_error,
     translate_limit_errors,
 )
+
+References: TypeAlias = Sequence[tuple[str, "Schema"]]
+"""Direct references with their names. A request may repeat a name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +54,8 @@ class Schema(ABC):
     # The fields of the outermost record or messages, or the names in the outermost `properties`.
     field_names: tuple[str, ...]
 
-    def __init__(self, references: Mapping[str, Schema]) -> None:
+    def __init__(self, references: References) -> None:
+        self._direct = references
         self.references = dict(references)
 
     def __repr__(self) -> str:
@@ -149,6 +153,20 @@ class Schema(ABC):
         return found
 
     @abstractmethod
+    def find_conflict(self) -> str | None:
+        """Returns the name of a type or a file that the schema and its references define in different ways."""
+
+    def _every_reference(self) -> list[tuple[str, Self]]:
+        """Unlike `all_references`, it has every version that is referred to under a name."""
+        found: list[tuple[str, Any]] = list(dict.fromkeys(self._direct))
+        seen = set(found)
+        for _, schema in found:
+            new = [each for each in schema._direct if each not in seen]
+            seen.update(new)
+            found += new
+        return found
+
+    @abstractmethod
     def _normalized(self) -> str: ...
 
     def _formatted(self, format: str) -> str:
@@ -162,3 +180,13 @@ class Schema(ABC):
 
     @abstractmethod
     def _decode(self, data: bytes, avro_json: bool) -> Any: ...
+
+
+def find_conflicting_file(references: Iterable[tuple[str, Schema]]) -> str | None:
+    """Returns a name under which two different schemas are referred to."""
+    by_name: dict[str, Schema] = {}
+    for name, schema in references:
+        first = by_name.setdefault(name, schema)
+        if first.text != schema.text and first.normalized() != schema.normalized():
+            return name
+    return None

@@ -196,8 +196,8 @@ class Registry:
         return list(_annotations(self.annotated_version(subject, version)))
 
     def annotated_version(self, subject: str, version: int) -> AnnotatedVersion:
-        """Returns a version, even a soft-deleted one."""
-        return self._ask(AnnotatedVersion, "GET", f"{_of(subject)}/versions/{version}", deleted=True)
+        """Returns a version, even a soft-deleted one, with the very text from which its GUID is computed."""
+        return self._ask(AnnotatedVersion, "GET", f"{_of(subject)}/versions/{version}", deleted=True, asStored=True)
 
     def import_version(self, version: AnnotatedVersion) -> int:
         """Registers a version under its own id and number, and returns the id. The subject must be in IMPORT mode."""
@@ -331,14 +331,13 @@ class _ReferenceResolver:
         except InvalidSchemaError as error:
             raise UnusableSchemaError(str(error)) from None
 
-    def _references(self, references: Sequence[Reference], context: str, depth: int) -> Mapping[str, Schema]:
+    def _references(self, references: Sequence[Reference], context: str, depth: int) -> list[tuple[str, Schema]]:
         """A subject that names no context is in that of the schema that refers to it."""
-        return {
-            each.name: self._resolve_reference(
-                each.subject if context_prefix(each.subject) else context + each.subject, each.version, depth
-            )
-            for each in references
-        }
+        found = []
+        for each in references:
+            subject = each.subject if context_prefix(each.subject) else context + each.subject
+            found.append((each.name, self._resolve_reference(subject, each.version, depth)))
+        return found
 
     def _resolve_reference(self, subject: str, version: int, depth: int) -> Schema:
         if (subject, version) not in self._parsed:

@@ -18,9 +18,12 @@ Reader: TypeAlias = Callable[[Input, int], Any]
 
 
 class Decoder:
-    def __init__(self, plain: Encoder | None) -> None:
-        """With the encoder of plain JSON it returns plain JSON, and else Avro's JSON encoding."""
+    def __init__(self, plain: Encoder | None, override: Type | None = None) -> None:
+        """With the encoder of plain JSON it returns plain JSON, and else Avro's JSON encoding.
+
+        `override` replaces every type of its name."""
         self._plain = plain
+        self._override = override
         self._readers: dict[Type, Reader] = {}
 
     def decode(self, root: Type, data: bytes) -> Any:
@@ -37,6 +40,8 @@ class Decoder:
         return reader
 
     def _build(self, type_: Type) -> Reader:
+        if self._override and type_.name == self._override.name:
+            type_ = self._override
         match type_.kind:
             case "record":
                 return self._record(type_)

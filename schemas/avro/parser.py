@@ -223,8 +223,12 @@ class _Where:
 
 def check_same(first: Type, second: Type) -> None:
     """A name may be defined again, but only in the same way."""
-    if first is not second and _shape(first, top=True) != _shape(second, top=True):
+    if not is_same(first, second):
         raise InvalidSchemaError(f"The type {shown(first.name)} is defined twice, in different ways.")
+
+
+def is_same(first: Type, second: Type) -> bool:
+    return first is second or _shape(first, top=True) == _shape(second, top=True)
 
 
 def _shape(type_: Type, top: bool = False) -> object:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from functools import cached_property
 from typing import Any, Self
 
 from schemas import json_text
 from schemas.avro import compatibility
+from schemas.avro.conflicts import Conflicts
 from schemas.avro.decoder import Decoder
 from schemas.avro.encoder import Encoder, Form
 from schemas.avro.field_types import field_type
@@ -14,7 +15,7 @@ from schemas.avro.parser import Parser, check_same
 from schemas.avro.printer import print_schema
 from schemas.avro.types import Type
 from schemas.field_types import FieldType
-from schemas.schema import Incompatibility, Schema, Sides
+from schemas.schema import Incompatibility, References, Schema, Sides
 
 
 class AvroSchema(Schema):
@@ -22,7 +23,7 @@ class AvroSchema(Schema):
     _root: Type
     _defined: dict[str, Type]
 
-    def __init__(self, text: str, references: Mapping[str, Schema], stored: bool) -> None:
+    def __init__(self, text: str, references: References, stored: bool) -> None:
         super().__init__(references)
         others = self.all_references().values()
         referenced: dict[str, Type] = {}
@@ -45,6 +46,14 @@ class AvroSchema(Schema):
     def value_type(self, message: str | None = None) -> FieldType:
         return field_type(self._root)
 
+    def find_conflict(self) -> str | None:
+        return next(iter(self._conflicts.names), None)
+
+    @cached_property
+    def _conflicts(self) -> Conflicts:
+        schemas = dict.fromkeys([self, *(each for _, each in self._every_reference())])
+        return Conflicts(self._root, (named for each in schemas for named in each._defined.values()))
+
     def _normalized(self) -> str:
         return print_schema(self._root, self._known, normalize=True)
 
@@ -55,7 +64,12 @@ class AvroSchema(Schema):
         return compatibility.incompatibilities(self._root, writer._root, sides)
 
     def _encode(self, value: Any, message: str | None, avro_json: bool) -> bytes:
-        return self._encoders[avro_json].encode(self._root, value)
+        data = self._encoders[avro_json].encode(self._root, value)
+        if self._conflicts.names:
+            self._conflicts.check_written(data)
+        return data
 
     def _decode(self, data: bytes, avro_json: bool) -> Any:
+        if self._conflicts.names:
+            self._conflicts.check_read(data)
         return self._decoders[avro_json].decode(self._root, data)

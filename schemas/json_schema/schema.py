@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from codecs import BOM_UTF8
-from collections.abc import Mapping
 from typing import Any, Self
 
 from schemas import json_text, json_values
@@ -16,7 +15,7 @@ from schemas.json_schema.field_types import field_type
 from schemas.json_schema.nodes import Linker
 from schemas.json_schema.validation import validate
 from schemas.limits import CONTAINER_PARTS, MAX_VALUE_PARTS, translate_limit_errors
-from schemas.schema import Incompatibility, Schema, Sides
+from schemas.schema import Incompatibility, References, Schema, Sides, find_conflicting_file
 
 _MAX_CONTAINERS = MAX_VALUE_PARTS // (1 + CONTAINER_PARTS)
 
@@ -25,7 +24,7 @@ class JsonSchema(Schema):
     schema_type = "JSON"
     _document: Document
 
-    def __init__(self, text: str, references: Mapping[str, Schema], stored: bool) -> None:
+    def __init__(self, text: str, references: References, stored: bool) -> None:
         super().__init__(references)
         root = json_text.load(text, json_text.java_decimal, non_finite=True)
         self.text = json_text.dump(root)
@@ -37,6 +36,9 @@ class JsonSchema(Schema):
         self.name = title if isinstance(title, str) else None
         properties = root.get("properties") if isinstance(root, dict) else None
         self.field_names = tuple(properties) if isinstance(properties, dict) else ()
+
+    def find_conflict(self) -> str | None:
+        return find_conflicting_file(self._every_reference())
 
     def _normalized(self) -> str:
         return json_text.dump(json_text.with_sorted_keys(self._document.top.root))

@@ -24,7 +24,7 @@ from schemas.protobuf.elements import (
     Word,
     inside,
 )
-from schemas.protobuf.names import Unit, search_budget
+from schemas.protobuf.names import Declaration, Unit, search_budget
 from schemas.protobuf.tokens import ESCAPES
 
 Style = Literal["plain", "normalized", "ignore_extensions"]
@@ -41,6 +41,11 @@ _CONTEXT = Context(prec=2_000, rounding=ROUND_HALF_EVEN)
 
 def print_file(unit: Unit, style: Style = "plain") -> str:
     return _Printer(unit, style).file()
+
+
+def print_type(declared: Declaration) -> str:
+    """Returns the normalized text of a message or an enum."""
+    return _Printer(declared.unit, "normalized").declaration(declared)
 
 
 class _Printer:
@@ -71,6 +76,13 @@ class _Printer:
             (self._service(each, scope) for each in file.services),
         ]
         return head + _join(f"\n{text}" for text in map(_join, sections) if text)
+
+    def declaration(self, declared: Declaration) -> str:
+        element = declared.element
+        assert not isinstance(element, Field)
+        if isinstance(element, Enum):
+            return self._enum(element, declared.name)
+        return self._message(f"message {element.name}", element, declared.name)
 
     def _types(self, owner: Scope, scope: str) -> Iterable[str]:
         for message in owner.messages:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import base64
 import re
-from collections.abc import Mapping
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Self
 
@@ -12,10 +11,10 @@ from schemas.errors import InvalidSchemaError
 from schemas.field_types import FieldType
 from schemas.protobuf import compatibility, well_known
 from schemas.protobuf.elements import File, inside
-from schemas.protobuf.names import Unit, VisibleNames
+from schemas.protobuf.names import Declaration, Unit, VisibleNames
 from schemas.protobuf.parser import parse
-from schemas.protobuf.printer import print_file
-from schemas.schema import Incompatibility, Schema, Sides
+from schemas.protobuf.printer import print_file, print_type
+from schemas.schema import Incompatibility, References, Schema, Sides, find_conflicting_file
 
 if TYPE_CHECKING:
     from schemas.protobuf.values import Codec
@@ -28,8 +27,9 @@ class ProtobufSchema(Schema):
     schema_type = "PROTOBUF"
     _unit: Unit
 
-    def __init__(self, text: str, references: Mapping[str, Schema], stored: bool) -> None:
+    def __init__(self, text: str, references: References, stored: bool) -> None:
         super().__init__(references)
+        self.references |= reversed(references)  # Clients load the first file of a name.
         self._others = {name: other._unit for name, other in self.all_references().items()}
         self._unit = Unit(_file_of(text), stored)
         self._unit.link(VisibleNames(self._unit, self._others, well_known.known))
@@ -46,6 +46,17 @@ class ProtobufSchema(Schema):
         if file.messages or file.enums or len(file.public_imports) != 1:
             return self._unit
         return self._others.get(file.public_imports[0], self._unit)
+
+    def find_conflict(self) -> str | None:
+        """Clients have their own copy of a well-known file, so its versions do not matter."""
+        if path := find_conflicting_file(each for each in self._every_reference() if not well_known.is_known(each[0])):
+            return path
+        types: dict[str, Declaration] = {}
+        for declared in (each for unit in (self._unit, *self._others.values()) for each in unit.types.values()):
+            first = types.setdefault(declared.name, declared)
+            if first is not declared and print_type(first) != print_type(declared):
+                return declared.name
+        return None
 
     def _normalized(self) -> str:
         return print_file(self._unit, "normalized")

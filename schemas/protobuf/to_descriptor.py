@@ -66,7 +66,7 @@ class _Writer:
         for message in owner.messages:
             self._message(messages.add(), message, scope)
         for enum in owner.enums:
-            _enum(proto.enum_type.add(), enum)
+            _enum(proto.enum_type.add(), enum, self._is_proto3)
         for extend in owner.extends:
             for field in extend.fields:
                 self._field(proto.extension.add(extendee=self._full(extend.name, scope)), messages, field, scope)
@@ -119,10 +119,12 @@ class _Writer:
         write_options(proto, field.options)
 
 
-def _enum(proto: Any, enum: Enum) -> None:
+def _enum(proto: Any, enum: Enum, is_proto3: bool) -> None:
     proto.name = enum.name
     write_options(proto, enum.options)
-    for name, number, options in enum.constants:
+    # proto3 needs its zero first, and normalization sorts negative constants before it.
+    zero = next((each for each in enum.constants if each[1] == 0), None) if is_proto3 else None
+    for name, number, options in sorted(enum.constants, key=lambda each: each is not zero):
         write_options(proto.value.add(name=name, number=number), options)
     _reserve(proto, enum.reserved, 0, _MAX_CONSTANT)
 

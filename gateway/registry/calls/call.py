@@ -17,6 +17,7 @@ from gateway.registry.state.records import NUMBER_MAX, Version
 from gateway.registry.state.state import State
 from gateway.registry.state.subjects import DEFAULT_CONTEXT, context_named, context_of, joined, within
 from schemas import InvalidSchemaError
+from schemas.protobuf.enum_order import with_zero_first
 
 T = TypeVar("T")
 
@@ -101,9 +102,10 @@ class Call:
         format = self.request.text("format")
         try:
             parser = self.state.parser
-            return parser.compute(partial(parser.schema(version).formatted, format)) if format else version.schema
+            text = parser.compute(partial(parser.schema(version).formatted, format)) if format else version.schema
         except InvalidSchemaError as error:
             raise errors.invalid_schema(str(error)) from None
+        return text if self.request.flag("asStored") else with_zero_first(text)
 
     def content_of(self, version: Version) -> dict[str, Any]:
         """Returns the fields that belong to an id."""

@@ -24,6 +24,7 @@ from gateway.registry.state.records import Reference, Version
 from gateway.registry.state.state import State
 from gateway.registry.state.subjects import context_of, within
 from schemas import InvalidSchemaError
+from schemas.protobuf.enum_order import with_zero_first
 
 
 class RegisterSchemaRequest(Json):
@@ -92,7 +93,7 @@ class Draft:
         for known in self.equals(version):
             versions = state.uses(context_of(known.subject), known.id).get(version.subject, ())
             yield from (each for each in reversed(versions) if with_deleted or not each.deleted)
-        plain = digest(version.schema)
+        plain = digest(with_zero_first(version.schema))
         for stored in state.newest_first(version.subject, with_deleted):
             if self._has_schema(stored, plain) and self._has_contract(stored, version):
                 yield stored

@@ -24,6 +24,7 @@ from gateway.registry.state.subjects import context_of, within
 from schemas import InvalidSchemaError, Schema, parse
 from schemas.levels import Conflict, Level, check
 from schemas.limits import MAX_REFERENCES, MAX_SCHEMA_CHARACTERS
+from schemas.protobuf.enum_order import with_zero_first
 from schemas.schema import Incompatibility
 
 T = TypeVar("T")
@@ -212,7 +213,7 @@ def _targets(version: Version) -> Iterator[tuple[str, int]]:
 
 def _parsed(version: Version, parsed: dict[tuple[str, int], Schema], is_new: bool) -> Schema:
     names = (each.name for each in version.references or ())
-    references = {name: parsed[target] for name, target in zip(names, _targets(version), strict=True)}
+    references = [(name, parsed[target]) for name, target in zip(names, _targets(version), strict=True)]
     try:
         return parse(version.language, version.schema, references, stored=not is_new)
     except InvalidSchemaError as error:
@@ -226,7 +227,7 @@ def _prints(version: Version, schema: Schema, wanted_fields: bytes) -> Fingerpri
     fields = fields_digest(schema)
     is_put_off = version.language == AVRO and fields != wanted_fields
     return Fingerprints(
-        digest(schema.text),
+        digest(with_zero_first(schema.text)),
         digest(schema.normalized()) if (is_foreign or version.language == AVRO) and not is_put_off else b"",
         digest(schema.formatted("resolved")) if version.references and version.language == AVRO else b"",
         fields if is_put_off else b"",

@@ -79,3 +79,19 @@ def test_too_many_references_are_refused(registry: InMemory) -> None:
     body = using("Part", "part")
     error = registry.ask("POST", "/subjects/whole/versions", {**body, "references": body["references"] * 10_000})
     assert "limit of 1,000 references" in error["message"]
+
+
+@pytest.mark.parametrize("second", [("Part", "part", 2), ("Outer", "outer", 1)])
+def test_two_versions_of_a_type_are_refused_unless_the_schema_is_stored(registry: InMemory, second: Any) -> None:
+    registry.register("part", PART)
+    registry.register("part", record_schema("Part", "a", "b"))
+    registry.register("outer", using("Part", "part", 2, own="Outer"))
+    body = using("Part", "part")
+    body["references"] += using(*second)["references"]
+    error = registry.ask("POST", "/subjects/whole/versions", body)
+    assert error["error_code"] == 42201 and "define 'Part' in different ways" in error["message"]
+    place = {"subject": "whole", "version": 1}
+    registry.write({"keytype": "SCHEMA", **place, "magic": 1}, {**place, "id": 9, **body})
+    assert registry.get("/schemas/ids/9") == body
+    assert registry.register("whole", body) == registry.ask("POST", "/subjects/whole", body)["id"] == 9
+    assert registry.register("whole", using("Part", "part", 2)) == 10

@@ -1,0 +1,55 @@
+"""Finds the types that a schema's references define in several ways, and the values whose meaning depends on that.
+
+A client has one definition for a name: Java keeps the first that it meets, and confluent-kafka the last. Avro's bytes
+name no fields, so another definition reads other values from them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any
+
+from schemas.avro.decoder import Decoder
+from schemas.avro.encoder import Encoder, Form
+from schemas.avro.parser import is_same
+from schemas.avro.types import Type
+from schemas.errors import InvalidValueError, describe_conflict
+from schemas.limits import LIMIT_ERRORS
+
+_UNREADABLE = object()
+
+
+class Conflicts:
+    def __init__(self, root: Type, named: Iterable[Type]) -> None:
+        definitions: dict[str, list[Type]] = {}
+        for each in named:
+            definitions.setdefault(each.name, []).append(each)
+        encoder = Encoder(Form.PLAIN)
+        self._root, self._own = root, Decoder(encoder)
+        self._decoders = {
+            name: [Decoder(encoder, override=each) for each in types]
+            for name, types in definitions.items()
+            if not all(is_same(types[0], each) for each in types)
+        }
+        self.names = list(self._decoders)
+
+    def check_written(self, data: bytes) -> None:
+        """Raises InvalidValueError unless all definitions read the value that was encoded."""
+        own = self._read(self._own, data)
+        for name, decoders in self._decoders.items():
+            if any(self._read(each, data) != own for each in decoders):
+                raise InvalidValueError(f"Clients would read another value. {describe_conflict(name)}")
+
+    def check_read(self, data: bytes) -> None:
+        """Raises InvalidValueError if a client can read the bytes, but none gets the value that we would show."""
+        own = self._read(self._own, data)
+        for name, decoders in self._decoders.items():
+            values = [value for each in decoders if (value := self._read(each, data)) is not _UNREADABLE]
+            if values and own not in values:
+                raise InvalidValueError(f"The value is ambiguous. {describe_conflict(name)}")
+
+    def _read(self, decoder: Decoder, data: bytes) -> Any:
+        try:
+            return decoder.decode(self._root, data)
+        except (InvalidValueError, *LIMIT_ERRORS):
+            return _UNREADABLE
