@@ -17,7 +17,7 @@ from client.schemas.registry import Definition, Reference, Registry
 from commands.cluster_file.changes import UNDOES_DELETION, Change, Plan
 from commands.cluster_file.declarations import Subject
 from commands.cluster_file.history import schema_digest
-from commands.schemas.subjects import check, live_versions, reasons_of, register
+from commands.schemas.subjects import check, check_locally, live_versions, parse_versions, reasons_of, register
 from schemas import InvalidSchemaError, Schema, levels, parse
 
 
@@ -146,12 +146,8 @@ class SubjectPlanner:
         if known is not None and versions:
             verdict = check(registry, name, known)
             return [] if verdict.is_compatible else reasons_of(verdict) or ["The registry gives no reason."]
-        earlier = [registry.parsed(registry.version(name, each), name) for each in versions] + self._new.get(name, [])
-        if not earlier:
-            return []
-        level = levels.Level(self._levels.get(name) or registry.level(name) or registry.level() or "BACKWARD")
-        conflict = levels.check(level, schema, reversed(list(enumerate(earlier, 1))))
-        return [] if conflict is None else conflict.sentences()
+        earlier = parse_versions(registry, name, versions) + self._new.get(name, [])
+        return check_locally(registry, name, schema, earlier, self._levels.get(name))
 
     def _register(self, subject: Subject) -> None:
         versions = {name: self._planned[_identity(each)].version for name, each in subject.references.items()}

@@ -17,10 +17,19 @@ from client.schemas.registry import LATEST, PROTOBUF, Definition, Reference, Reg
 from commands.clusters.arguments import Actions, Run, add_action, add_actions, add_names, output_format, usage_error
 from commands.clusters.attempts import Attempts
 from commands.schemas.files import read_schema
-from commands.schemas.imports import ImportRegistrar
+from commands.schemas.imports import ImportRegistrar, require_references
 from commands.schemas.locator import add_registry, open_registry
 from commands.schemas.options import add_type, number
-from commands.schemas.subjects import check, live_versions, prefix_errors, reasons_of, register, version_of
+from commands.schemas.subjects import (
+    check,
+    check_locally,
+    live_versions,
+    parse_versions,
+    prefix_errors,
+    reasons_of,
+    register,
+    version_of,
+)
 from commands.terminal.questions import confirm, describe_names
 from commands.terminal.rows import Column, OutputMode, Row, show, show_details
 from common.escaping import escape, escape_lines
@@ -67,14 +76,15 @@ def add(parser: argparse.ArgumentParser) -> None:
     register.add_argument(
         "--normalize", action="store_true", help="normalize the schema, so that property order is ignored"
     )
-    register.add_argument(
-        "-I",
-        "--imports",
-        action="append",
-        default=[],
-        metavar="FOLDER",
-        help="also register the files that a .proto file imports from this folder, under their paths (repeatable)",
-    )
+    for each, verb in (register, "register"), (check, "check"):
+        each.add_argument(
+            "-I",
+            "--imports",
+            action="append",
+            default=[],
+            metavar="FOLDER",
+            help=f"also {verb} the files that a .proto file imports from this folder, under their paths (repeatable)",
+        )
     check.add_argument(
         "--version", type=number, metavar="N", help="against this version; default: those that the level requires"
     )
@@ -223,7 +233,11 @@ def _run_check(options: argparse.Namespace) -> int:
         is_compatible, reasons = _check_compatibility(registry, options, is_new=is_new)
     if form is OutputMode.TABLE:
         verdict = "compatible with" if is_compatible else "not compatible with"
-        text = f"is valid, and {subject} has no version yet{hint}" if is_new else f"is {verdict} {subject}"
+        text = (
+            f"is valid, and {subject} has no version yet{hint}"
+            if is_new and is_compatible
+            else f"is {verdict} {subject}"
+        )
         print(escape(f"{options.file} {text}"), *(f"  {escape(each)}" for each in reasons), sep="\n")
     else:
         show([{"subject": subject, "compatible": is_compatible, "is_new": is_new, "reasons": reasons}], (), form)
@@ -232,6 +246,16 @@ def _run_check(options: argparse.Namespace) -> int:
 
 def _check_compatibility(registry: Registry, options: argparse.Namespace, *, is_new: bool) -> tuple[bool, list[str]]:
     definition = _read_definition(registry, options)
+    if options.imports:
+        subject = options.subject
+        registrar = ImportRegistrar(registry, options.imports, subject, definition.references or ())
+        schema, known, reasons = registrar.check_imports(options.file, definition)
+        if known is None:
+            versions = [options.version] if options.version else live_versions(registry, subject)
+            reasons = reasons + check_locally(registry, subject, schema, parse_versions(registry, subject, versions))
+            return not reasons, reasons
+        definition = known
+    require_references(options.file, definition)
     if not is_new:
         with prefix_errors(options.file):
             verdict = check(registry, options.subject, definition, options.version)

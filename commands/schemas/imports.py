@@ -1,22 +1,43 @@
-"""Registers the files that a .proto file imports, each under its import path, as Confluent's serializers do."""
+"""Checks and registers the imports of a .proto file, each under its path, as Confluent's serializers do."""
 
 from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
 from pathlib import Path, PurePosixPath
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
 from client.errors import ClientError
 from client.schemas.registry import DEPTH_MAX, PROTOBUF, Definition, Reference, Registry, context_prefix
 from commands.schemas.files import read_schema
-from commands.schemas.subjects import prefix_errors, register
+from commands.schemas.subjects import check_locally, live_versions, parse_versions, prefix_errors, register
 from common.escaping import escape
 
 if TYPE_CHECKING:
     from schemas import Schema
+
+
+class CheckedImports(NamedTuple):
+    schema: Schema
+    definition: Definition | None
+    """With its references; None if the registry lacks one of them."""
+    reasons: list[str]
+    """Why the subjects of the imports would refuse them."""
+
+
+def require_references(file: str, definition: Definition) -> None:
+    """Raises ClientError for a .proto file that needs references and has none. A registry calls it incompatible."""
+    from schemas import InvalidSchemaError, MissingReferenceError, parse
+
+    if definition.schema_type == PROTOBUF and not definition.references:
+        try:
+            parse(PROTOBUF, definition.schema)
+        except MissingReferenceError as error:
+            raise ClientError(f"{file}: {error} Give its folder with -I, or its subject with --reference") from None
+        except InvalidSchemaError:
+            pass  # The registry decides about other faults.
 
 
 class ImportRegistrar:
@@ -32,16 +53,33 @@ class ImportRegistrar:
 
     def register_imports(self, file: str, definition: Definition, *, normalize: bool) -> Definition:
         """Returns the definition with its references. A missing or invalid file fails before any is registered."""
-        if definition.schema_type != PROTOBUF:
-            raise ClientError(f"{file}: only a .proto file has imports; name other references with --reference")
         schema = self._parse(file, definition, ())
         for path, (name, imported, parsed) in self._files.items():
             self._references[path] = self._register(path, name, self._with_references(imported, parsed), normalize)
         return self._with_references(definition, schema)
 
+    def check_imports(self, file: str, definition: Definition) -> CheckedImports:
+        """Finds out what `register_imports` would do, and changes nothing."""
+        registry, schema, reasons = self._registry, self._parse(file, definition, ()), []
+        for path, (name, imported, parsed) in self._files.items():
+            subject, known = self._context + path, self._if_registered(imported, parsed)
+            with prefix_errors(name):
+                version = registry.look_up(subject, known) if known else None
+            if version:
+                self._references[path] = Reference(path, path, version.version)
+            else:
+                earlier = parse_versions(registry, subject, live_versions(registry, subject))
+                reasons += [f"{name}: {each}" for each in check_locally(registry, subject, parsed, earlier)]
+        return CheckedImports(schema, self._if_registered(definition, schema), reasons)
+
+    def _if_registered(self, definition: Definition, schema: Schema) -> Definition | None:
+        return self._with_references(definition, schema) if self._references.keys() >= set(schema.imports) else None
+
     def _parse(self, file: str, definition: Definition, importers: tuple[str, ...]) -> Schema:
         from schemas import InvalidSchemaError, parse
 
+        if definition.schema_type != PROTOBUF:
+            raise ClientError(f"{file}: only a .proto file has imports; name other references with --reference")
         try:
             paths = parse(PROTOBUF, definition.schema, stored=True).imports
             return parse(PROTOBUF, definition.schema, {each: self._import(each, file, importers) for each in paths})
