@@ -32,6 +32,8 @@ class Access(NamedTuple):
     """The column, then names as the query spells them. ELEMENT stands for a position, a computed key, or all parts."""
     is_json: bool = False
     """The query treats the value as JSON."""
+    is_cast: bool = False
+    """The query casts the value at the last step."""
 
 
 class Lineage:
@@ -49,7 +51,7 @@ class Lineage:
     def find_all(self) -> set[Access]:
         found: set[Access] = set()
         for node in (each for each in self._nodes if "class" in each):
-            found |= self.trace(node)
+            found |= {each._replace(is_cast=node["class"] == "CAST") for each in self.trace(node)}
             if node["type"].startswith("COMPARE") and any(literal_of(each).startswith('"') for each in operands(node)):
                 found |= _extend(self._trace_all(operands(node)), is_json=True)
         return found

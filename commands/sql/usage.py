@@ -77,7 +77,9 @@ class FieldUsage(NamedTuple):
 
     @property
     def is_json(self) -> bool:
-        return not self.query.has_typed_unions or any(each.is_json for each in self.accesses)
+        """A cast counts too, because the text of a struct is not JSON."""
+        is_cast = any(each.is_cast and not each.steps for each in self.accesses)
+        return is_cast or not self.query.has_typed_unions or any(each.is_json for each in self.accesses)
 
     def member(self, name: str) -> FieldUsage:
         reaching = {each for each in self.accesses if each.steps and each.steps[0].lower() == name.lower()}

@@ -119,17 +119,19 @@ def test_the_documented_queries(sql, tmp_path, monkeypatch):
     subprocess.run(["sh", "-c", pipeline, sys.executable], env=environment, check=True, capture_output=True)
     assert len(read_all(sql.bootstrap, "users")) == 3
     now_ms = int(datetime.now(UTC).timestamp()) // 60 * 60_000
+    serialize_key = AvroSerializer(SchemaRegistryClient({"url": sql.registry_url}), '"string"')
     with sql.producer("orders") as producer:
         for index, (key, city, total) in enumerate([("1", "Oslo", 5), ("2", "Rome", 7), ("1", "Oslo", 1)]):
             order = {"customer": {"city": city}, "total": total, "items": [{"sku": city[0], "qty": total}]}
             headers = {"trace": "abc"} if index == 1 else {}
+            key = serialize_key(key, SerializationContext("orders", "key"))  # The keys of `users` are plain.
             producer.produce("orders", json.dumps(order), key, headers=headers, timestamp=now_ms + index)
     queries = page.partition("```sql")[2].partition("```")[0].strip().split(";\n")
     newest, cities, revenue, partitions, *others = map(sql.rows, queries)
-    assert ([row[1] for row in newest], revenue[0][1], partitions[0][:2]) == (["1", "2", "1"], 13, [0, 3])
+    assert ([row[1] for row in newest], revenue[0][1], partitions[0][:2]) == (['"1"', '"2"', '"1"'], 13, [0, 3])
     assert [cities, *others] == [
         [["Oslo", 2], ["Rome", 1]],
-        [["1", 2]],
+        [['"1"', 2]],
         [[0, 1]],
         [["R", 7], ["O", 6]],
         [["1", "Anna"], ["2", "Bob"]],

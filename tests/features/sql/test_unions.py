@@ -84,6 +84,7 @@ def test_a_branch_is_selected_by_its_name(events):
         ("select sum((e->>'$.cents')::int) from in_field", 300),
         ("select sum(e.cents::int) from in_field", 300),
         ("select max(e->>'sold') from in_field", "2026-03-02T15:00:00.000Z"),
+        ("""select count(e.sold) from in_field where e::text like '%"tags":[]%'""", 2),
         ("select count(e.tags[0]) from in_field", 1),
         ("""select count(*) from in_field where e.sold = '"2026-03-02T15:00:00.000Z"'""", 1),
     ],
