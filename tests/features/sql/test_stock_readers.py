@@ -283,4 +283,4 @@ def test_protobuf_values_are_those_of_protobuf(sql, seed, tmp_path):
         for values, reader in (as_written, writer), (as_newest, classes[-1]):
             values += [json_format.MessageToDict(reader.FromString(each), **options) for each in payloads]
         versions.append((file.text(), [b"\0" + each for each in payloads]))
-    compare(sql, f"protobuf_{seed}", "PROTOBUF", versions, as_written, as_newest, proto_leaves(files[-1]))
+    compare(sql, f"protoc_{seed}", "PROTOBUF", versions, as_written, as_newest, proto_leaves(files[-1]))
