@@ -11,7 +11,7 @@ from config.definition import ConfigError
 from config.listeners import Endpoint
 from config.node_config import CONSOLE_PORT, REGISTRY_PORT, REST_PORT, NodeConfig
 from config.property_file import read_properties
-from config.services import APIS, CONSOLE, CONSOLE_PORTS, REGISTRY, REST
+from config.services import APIS, CONSOLE, CONSOLE_PORTS, NORMALIZE_KEYS, REGISTRY, REST
 from config.single_node import is_single_node
 
 REST_HTTPS_KEY = "gateway.rest.https.enable"
@@ -57,6 +57,8 @@ def service_bindings(config: NodeConfig) -> Iterator[ServiceBinding]:
             properties = _properties(f"gateway.{name}.config", file) if file else {}
             if name == REST.name and config.gateway_rest_https_enable and not _has_key_store(properties):
                 properties = _read_registry_tls(config) | properties
+            if name == REST.name and config.gateway_rest_normalize_keys:
+                properties = {NORMALIZE_KEYS: "true"} | properties
             yield ServiceBinding(name, key, host, [port] if port >= 0 else usual.get(name, CONSOLE_PORTS), properties)
 
 

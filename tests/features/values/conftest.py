@@ -13,11 +13,12 @@ from tests.support.waiting import DEADLINE_S
 @pytest.fixture(scope="package")
 def broker_and_console(tmp_path_factory):
     proxy_file = tmp_path_factory.mktemp("proxy") / "rest.properties"
-    proxy_file.write_text("consumer.isolation.level=read_committed\nnormalize.keys=true")
+    proxy_file.write_text("consumer.isolation.level=read_committed")
     config = {
         "log.retention.ms": "-1",
         "log.cleaner.backoff.ms": "100",
         "gateway.rest.config": str(proxy_file),
+        "gateway.rest.normalize.keys": "true",
     }
     with Broker(config) as broker:
         yield (

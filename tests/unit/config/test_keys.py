@@ -108,6 +108,7 @@ USED_BY_CONFIG = {
     "gateway.registry.port",
     "gateway.rest.config",
     "gateway.rest.https.enable",
+    "gateway.rest.normalize.keys",
     "gateway.rest.port",
     "process.roles",
     "remote.log.metadata.manager.impl.prefix",
