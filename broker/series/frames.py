@@ -8,8 +8,8 @@ from __future__ import annotations
 from array import array
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from hashlib import blake2b
-from itertools import chain
 from operator import add
+from struct import calcsize
 from typing import Final, NamedTuple, TypeAlias
 
 import msgspec
@@ -18,35 +18,41 @@ from protocol.extensions.series_call import GROUPS_MAX, TOPICS_MAX, NodeValues
 
 Row: TypeAlias = Sequence[float]
 """The fields of `TopicValues` or of `LagSample`."""
-COLUMNS: Final = 4
-EMPTY_ROW: Final = (0.0,) * COLUMNS
+ID_BYTES: Final = 8
+EMPTY_ROW: Final = (0, 0, 0, 0)
 OTHERS: Final = 0
 """The id of the row that sums the topics or groups beyond the limit."""
 
 
 def hash_name(name: str) -> int:
     """Returns a row's id. Frames have no names, so that long and short-lived ones do not make them larger."""
-    return int.from_bytes(blake2b(name.encode(errors="surrogatepass"), digest_size=8).digest())
+    return int.from_bytes(blake2b(name.encode(errors="surrogatepass"), digest_size=ID_BYTES).digest())
 
 
 class Table(msgspec.Struct, frozen=True, array_like=True, gc=False):
     packed_ids: bytes
     packed_values: bytes
+    """One column after the other."""
 
     @classmethod
-    def pack(cls, rows: Mapping[int, Row]) -> Table:
+    def pack(cls, rows: Mapping[int, Row], rules: TableRules) -> Table:
         ids = sorted(rows)
-        return cls(array("Q", ids).tobytes(), array("f", chain.from_iterable(rows[each] for each in ids)).tobytes())
+        columns = zip(*(rows[each] for each in ids), strict=True)
+        return cls(array("Q", ids).tobytes(), b"".join(map(array, rules.typecodes, columns)))
 
-    def read_columns(self) -> list[Sequence[float]]:
-        values = array("f", self.packed_values)
-        return [values[column::COLUMNS] for column in range(COLUMNS)]
+    def read_columns(self, rules: TableRules) -> list[Sequence[float]]:
+        columns: list[Sequence[float]] = []
+        count, end = len(self.packed_ids) // ID_BYTES, 0
+        for typecode in rules.typecodes:
+            start, end = end, end + count * calcsize(typecode)
+            columns.append(array(typecode, self.packed_values[start:end]))
+        return columns
 
     def read_ids(self) -> Sequence[int]:
         return array("Q", self.packed_ids)
 
-    def unpack(self) -> dict[int, Row]:
-        return dict(zip(self.read_ids(), zip(*self.read_columns(), strict=True), strict=True))
+    def unpack(self, rules: TableRules) -> dict[int, Row]:
+        return dict(zip(self.read_ids(), zip(*self.read_columns(rules), strict=True), strict=True))
 
     def share_ids(self, other: Table) -> Table:
         """The rows rarely change, and their ids would take a third of the memory."""
@@ -70,6 +76,8 @@ class Frame(msgspec.Struct, frozen=True, kw_only=True, array_like=True, gc=False
 
 class TableRules(NamedTuple):
     rows_max: int
+    typecodes: str
+    """Those of `array`, for each column."""
     add: Callable[[Row, Row], Row]
     """Combines two rows of the same time."""
     append: Callable[[Row, Row], Row]
@@ -78,11 +86,13 @@ class TableRules(NamedTuple):
 
 TOPIC_RULES: Final = TableRules(
     TOPICS_MAX,
+    "ffff",
     add=lambda one, other: tuple(map(add, one, other)),
     append=lambda earlier, later: (*map(add, earlier[:-1], later), later[-1]),
 )
 GROUP_RULES: Final = TableRules(
     GROUPS_MAX,
+    "ffBB",
     add=lambda one, other: (one[0] + other[0], *map(max, one[1:], other[1:])),
     append=lambda earlier, later: tuple(map(max, earlier, later)),
 )
@@ -102,7 +112,7 @@ def merge_frames(earlier: Frame, later: Frame) -> Frame:
 
 
 def _merge_tables(earlier: Table, later: Table, rules: TableRules) -> Table:
-    old, new = earlier.unpack(), later.unpack()
+    old, new = earlier.unpack(rules), later.unpack(rules)
     # A row that was among the others for a part of the time would look complete.
     own = [
         each
@@ -113,7 +123,9 @@ def _merge_tables(earlier: Table, later: Table, rules: TableRules) -> Table:
     for rows in (old, new):
         for each in rows.keys() - kept:
             rows[OTHERS] = rules.add(rows.get(OTHERS, EMPTY_ROW), rows.pop(each))
-    return Table.pack({each: rules.append(old.get(each, EMPTY_ROW), new.get(each, EMPTY_ROW)) for each in new | old})
+    return Table.pack(
+        {each: rules.append(old.get(each, EMPTY_ROW), new.get(each, EMPTY_ROW)) for each in new | old}, rules
+    )
 
 
 def _merge_nodes(earlier: NodeValues, later: NodeValues) -> NodeValues:

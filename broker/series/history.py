@@ -72,7 +72,8 @@ class SeriesHistory:
         """Replaces the frame in its place, and returns the stored one."""
         if (before := self.find(frame.resolution, frame.number - 1)) is not None:
             topics, groups = frame.topics.share_ids(before.topics), frame.groups.share_ids(before.groups)
-            frame = replace(frame, topics=topics, groups=groups)
+            brokers = before.brokers if before.brokers == frame.brokers else frame.brokers
+            frame = replace(frame, topics=topics, groups=groups, brokers=brokers)
         self._rings[frame.resolution][frame.number % POINTS_KEPT[frame.resolution]] = frame
         return frame
 

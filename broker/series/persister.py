@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
+
+import msgspec
 
 from broker.environment.environment import Executor
 from broker.series.frames import Frame
 from broker.series.history import Catalog, SeriesHistory
-from broker.series.series_file import Entry, SeriesFile
+from broker.series.series_file import Entry, SeriesFile, restore_entries
 from protocol.extensions.series_call import POINTS_KEPT
 
 logger = logging.getLogger(__name__)
@@ -33,13 +36,24 @@ class SeriesPersister:
         history.is_loading = True
 
     def load(self) -> None:
-        self._executor.run(self._file.read).add_done_callback(self._on_loaded)
+        self._read_next(self._file.read_batches(), SeriesHistory(self._history.interval_ms))
 
-    def _on_loaded(self, future: asyncio.Future[tuple[SeriesHistory, str | None]]) -> None:
+    def _read_next(self, batches: Iterator[list[bytes]], earlier: SeriesHistory) -> None:
+        if not self._is_closed:
+            self._executor.run(lambda: next(batches, None)).add_done_callback(partial(self._on_read, batches, earlier))
+
+    def _on_read(
+        self, batches: Iterator[list[bytes]], earlier: SeriesHistory, future: asyncio.Future[list[bytes] | None]
+    ) -> None:
+        """Decodes on the loop. Frames in the thread's malloc arena would leave memory that later ones cannot reuse."""
+        try:
+            if (batch := future.result()) is not None:
+                restore_entries(earlier, batch)
+                self._read_next(batches, earlier)
+                return
+        except (OSError, ValueError, msgspec.DecodeError) as error:
+            logger.info("the console's charts may have a gap, because %s is unreadable: %s", self._file.path, error)
         self._history.is_loading = False
-        earlier, problem = future.result()
-        if problem is not None:
-            logger.info("the console's charts may have a gap, because %s is unreadable: %s", self._file.path, problem)
         self._history.prepend(earlier)
         merged = [self._history.find(each.resolution, each.number) for each in self._unsaved.values()]
         self.save(filter(None, merged))

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Generator, Iterator
 from itertools import compress
 from typing import TypeAlias
 
-from broker.series.frames import OTHERS, Frame, Table, hash_name
+from broker.series.frames import GROUP_RULES, OTHERS, TOPIC_RULES, Frame, Table, hash_name
 from broker.series.history import TIMING_TOLERANCE, Names, SeriesHistory
 from protocol.acls import CLUSTER_NAME, ResourceType
 from protocol.extensions.series_call import POINTS_KEPT, GroupValues, ReadSeries, SeriesPoint, SeriesReply, TopicValues
@@ -123,14 +123,14 @@ def _sum_topics(frame: Frame, rows: _RowFilter) -> TopicValues | None:
     rows.apply(frame.topics)
     if not any(rows.is_selected):
         return None
-    return TopicValues(*(sum(compress(each, rows.is_selected)) for each in frame.topics.read_columns()))
+    return TopicValues(*(sum(compress(each, rows.is_selected)) for each in frame.topics.read_columns(TOPIC_RULES)))
 
 
 def _list_groups(frame: Frame, rows: _RowFilter) -> GroupValues | None:
     rows.apply(frame.groups)
     if not any(rows.is_selected):
         return None
-    lags, waits, lag_flags, wait_flags = frame.groups.read_columns()
+    lags, waits, lag_flags, wait_flags = frame.groups.read_columns(GROUP_RULES)
     named = list(compress(lags, rows.is_named))
     return GroupValues(
         indexes=array("H", compress(rows.indexes, named)).tobytes(),

@@ -49,4 +49,4 @@ class RowSelector:
             else:
                 rows[OTHERS] = self._rules.add(rows.get(OTHERS, EMPTY_ROW), each.row)
             yield
-        return Table.pack(rows), {name: candidates[name].topics for name in self._ids}
+        return Table.pack(rows, self._rules), {name: candidates[name].topics for name in self._ids}

@@ -7,7 +7,7 @@ the first damaged entry. All methods block.
 from __future__ import annotations
 
 import zlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import closing, suppress
 from struct import Struct
 from typing import Final, TypeAlias
@@ -21,8 +21,9 @@ from storage.files import File, Files
 
 Entry: TypeAlias = Frame | Catalog
 
-VERSION: Final = 1
+VERSION: Final = 2
 ENTRY_BYTES_MAX: Final = 16 << 20
+ENTRIES_AT_ONCE: Final = 16
 SMALL_BYTES: Final = 1 << 20
 GROWTH_MAX: Final = 1.5
 """The file is rewritten once it is so much larger than its current entries, unless it is small."""
@@ -34,46 +35,33 @@ class SeriesFile:
         """`owner` names the cluster and the node, because a copy of another node's series would count twice."""
         self.path = path
         self._files = files
-        self._interval_ms = interval_ms
         self._header = f"barnabas series {VERSION} {owner} {interval_ms}\n".encode()
         self._size: int | None = None
         """None unless the file is intact, and has all earlier changes."""
         self._compact_size = 0
 
-    def read(self) -> tuple[SeriesHistory, str | None]:
-        """Returns all that is readable, and the reason if that is not everything."""
-        history = SeriesHistory(self._interval_ms)
-        try:
-            with closing(self._files.open(self.path)) as file:
-                for entry in self._read_entries(file):
-                    if isinstance(entry, Catalog):
-                        history.catalog = entry
-                    else:
-                        history.put(entry)
-                self._size = file.size()
-        except FileNotFoundError:
-            pass
-        except (OSError, ValueError, msgspec.DecodeError) as error:
-            return history, str(error)
-        self._compact_size = sum(len(to_msgpack(each)) for each in (history.catalog, *history))
-        return history, None
-
-    def _read_entries(self, file: File) -> Iterator[Entry]:
-        position = len(self._header)
-        if file.pread(position, 0) != self._header:
-            raise ValueError("it is damaged, or from another node or release")
-        decoder = msgspec.msgpack.Decoder(Entry)
-        while prefix := file.pread(_PREFIX.size, position):
-            size, checksum = _PREFIX.unpack(prefix.ljust(_PREFIX.size, b"\0"))
-            data = file.pread(size, position + _PREFIX.size) if size <= ENTRY_BYTES_MAX else b""
-            if not data or zlib.crc32(data) != checksum:
+    def read_batches(self) -> Iterator[list[bytes]]:
+        """Yields the encoded entries. Raises OSError or ValueError after all that are readable."""
+        with suppress(FileNotFoundError), closing(self._files.open(self.path)) as file:
+            position = len(self._header)
+            if file.pread(position, 0) != self._header:
+                raise ValueError("it is damaged, or from another node or release")
+            batch = []
+            while data := _read_entry(file, position):
+                batch.append(data)
+                position += _PREFIX.size + len(data)
+                if len(batch) == ENTRIES_AT_ONCE:
+                    yield batch
+                    batch = []
+            yield batch
+            if position != file.size():
                 raise ValueError(f"it is damaged from byte {position} on")
-            yield decoder.decode(data)
-            position += _PREFIX.size + size
+            self._size = position
 
-    def write(self, changed: Iterable[Entry], everything: Iterable[Entry]) -> None:
+    def write(self, changed: Iterable[Entry], everything: Collection[Entry]) -> None:
         """Raises OSError. The next call then rewrites the file."""
         size, self._size = self._size, None
+        self._compact_size = self._compact_size or sum(len(to_msgpack(each)) for each in everything)
         if size is not None and size < max(SMALL_BYTES, GROWTH_MAX * self._compact_size):
             with suppress(FileNotFoundError), closing(self._files.open(self.path)) as file:
                 if file.size() == size:
@@ -93,6 +81,22 @@ class SeriesFile:
                 self._files.remove(temporary)
             raise
         return size
+
+
+def restore_entries(history: SeriesHistory, batch: Iterable[bytes]) -> None:
+    """Raises msgspec.DecodeError."""
+    for entry in map(msgspec.msgpack.Decoder(Entry).decode, batch):
+        if isinstance(entry, Catalog):
+            history.catalog = entry
+        else:
+            history.put(entry)
+
+
+def _read_entry(file: File, position: int) -> bytes:
+    """Returns nothing at the end, and for a damaged one."""
+    size, checksum = _PREFIX.unpack(file.pread(_PREFIX.size, position).ljust(_PREFIX.size, b"\0"))
+    data = file.pread(size, position + _PREFIX.size) if size <= ENTRY_BYTES_MAX else b""
+    return data if zlib.crc32(data) == checksum else b""
 
 
 def _write_entries(file: File, entries: Iterable[Entry], position: int) -> int:

@@ -6,7 +6,7 @@ from itertools import count
 
 import pytest
 
-from protocol.extensions.files import COMMITTED_METADATA_END, REMOVED_TOMBSTONES
+from protocol.extensions.files import COMMITTED_METADATA_END, REMOVED_TOMBSTONES, TIME_SERIES
 from tests.support.apache_kafka import ApacheKafka
 from tests.support.kafka_commands import Commands
 from tests.support.librdkafka import create_topic, produce, producer, read_all
@@ -35,6 +35,7 @@ def test_kafka_runs_in_between_and_cuts_the_metadata_log(tmp_path):
 
         keys = count()
         wait_until(has_removed_tombstone)
+        wait_until((node.data / TIME_SERIES).exists)
         segment = max(node.data.glob("__cluster_metadata-0/*.log"))
         size = segment.stat().st_size
         Commands(node.bootstrap).text("topic create forgotten -p 200")

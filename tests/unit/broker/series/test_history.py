@@ -234,7 +234,10 @@ async def test_a_disk_that_hangs_gets_one_call_at_a_time_and_loses_nothing(tmp_p
     await write_for(cluster, 3)
     series = cluster.read(count=2)
     assert rates(series) == [Value(1)] * 2 and series.replies[1].is_loading
-    ((future, read),) = calls
-    future.set_result(read())
+    while broker.history.is_loading:
+        ((future, read),) = calls
+        calls.clear()
+        future.set_result(read())
+        await asyncio.sleep(0)
     await write_for(cluster, 3)
-    assert rates(cluster.read(count=8)) == [Value(1)] * 8 and len(calls) == 2
+    assert rates(cluster.read(count=8)) == [Value(1)] * 8 and len(calls) == 1
