@@ -109,10 +109,10 @@ class ClusterSeries:
 
     @cached_property
     def _lags(self) -> _Lags:
-        found = _Lags([], {})
+        found = _Lags([], {name: 0 for each in self.replies.values() for name in each.groups})
         for step in self._steps:
             lags = self._merge_lags(step)
-            found.peaks.update({name: lag for name, lag in lags.items() if lag > found.peaks.get(name, 0)})
+            found.peaks.update({name: lag for name, lag in lags.items() if lag > found.peaks[name]})
             parts = [each.groups for each in step.points.values() if each.groups]
             total = sum(lags.values()) + sum(each.other_lag for each in parts)
             found.totals.append(self._make_group_value(step, total, any(each.is_lag_lower_bound for each in parts)))
@@ -132,8 +132,9 @@ class ClusterSeries:
         points = step.points.values()
         if not self._is_total:  # One group needs only its coordinator.
             return _make_value(number, is_lower_bound) if any(each.groups for each in points) else None
-        is_partial = is_lower_bound or any(each.lacks_groups for each in points)
-        return _make_value(number, is_partial, step.missing_brokers) if points else None
+        value = _make_value(number, any(each.lacks_groups for each in points), step.missing_brokers) if points else None
+        # One partition without a commit must not hide that all other lags are zero.
+        return value._replace(is_partial=True) if value and is_lower_bound else value
 
     # Nodes.
 

@@ -48,6 +48,7 @@ class Chart(NamedTuple):
     """These four are SVG paths."""
     top: str = ""
     ticks_ms: Sequence[int] = ()
+    step_ms: int = 0
     moments: str = "[]"
     """JSON for the tooltip: each point's position, time, text, and its rank among the points of one pixel."""
 
@@ -80,6 +81,7 @@ def draw(timeline: Timeline, lines: Mapping[str, Series], as_text: Callable[[flo
         starts="".join(f"M{timeline.place(at_ms):g},-4V100" for at_ms, _ in timeline.starts),
         top=as_text(top),
         ticks_ms=(timeline.start_ms, (timeline.start_ms + timeline.end_ms) // 2),
+        step_ms=timeline.step_ms,
         moments=_list_moments(timeline, xs, lines, as_text, top),
     )
 

@@ -2,6 +2,7 @@
 "use strict";
 
 const NEAR_PIXELS = 1.5;
+const MARGIN_PIXELS = 10;
 const momentsOf = new WeakMap();
 
 let pointer = null;
@@ -14,6 +15,11 @@ function findMoment(chart, box) {
   return momentsOf.get(chart).toSorted((one, other) => rank(other) - rank(one) || distance(one) - distance(other))[0];
 }
 
+function describeTime(ms, stepMs) {
+  const [start, end] = [ms, ms + stepMs].map((each) => shortTimeOf(new Date(each)));
+  return stepMs ? `${start} to ${end.split(", ").pop()}` : start;
+}
+
 function point() {
   for (const chart of document.querySelectorAll("[data-moments]")) {
     const box = chart.getBoundingClientRect();
@@ -21,8 +27,10 @@ function point() {
     const [x, ms, text] = (isOver && findMoment(chart, box)) || [];
     const tooltip = chart.parentNode.querySelector(".pointed");
     chart.querySelector(".rule").setAttribute("d", text ? `M${x},0V100` : "");
-    tooltip.textContent = text ? `${shortTimeOf(new Date(ms))}\n${text}` : "";
-    tooltip.classList.toggle("left", x > 50);
+    tooltip.textContent = text ? `${describeTime(ms, Number(chart.dataset.stepMs))}\n${text}` : "";
+    if (!text) continue;
+    const left = (x * box.width) / 100 + (x > 50 ? -tooltip.offsetWidth - MARGIN_PIXELS : MARGIN_PIXELS);
+    tooltip.style.left = `${Math.max(0, Math.min(left, box.width - tooltip.offsetWidth))}px`;
   }
 }
 
