@@ -10,7 +10,6 @@ import tempfile
 from collections.abc import Iterable
 from contextlib import closing
 from dataclasses import replace
-from functools import cache
 from pathlib import Path
 from typing import Final
 
@@ -19,6 +18,7 @@ import duckdb
 from client.client import Client
 from client.errors import ClientError
 from client.name_matching import did_you_mean
+from client.schemas.decoder import LenientDecoder
 from client.schemas.serde import Serde
 from client.topics import topic_names
 from commands.clusters.arguments import client_of
@@ -99,7 +99,7 @@ class _Loader:
 
     def __init__(self, workspace: Workspace, options: argparse.Namespace) -> None:
         self._workspace, self._db, self._options = workspace, workspace.db, options
-        self._get_serde = cache(self._open_serde)
+        self._decoder = LenientDecoder(lambda: Serde(registry_of(self._options)))
         self._tables: list[Table] = []
         self._warnings: list[str] = []
         self.topics: list[str] = []
@@ -218,7 +218,7 @@ class _Loader:
         if has_latest:
             # A record at any other partition or offset may supersede one that matches.
             bounds = Bounds(low={**Bounds().low, "_time": bounds.low["_time"]})
-        table = TopicTable(context, topic, self._get_serde, has_latest=has_latest)
+        table = TopicTable(context, topic, self._decoder, has_latest=has_latest)
         self._tables.append(table)
         (ranges, open_transactions), next_check = find_ranges(client, topic, bounds), 1
         with (
@@ -237,13 +237,6 @@ class _Loader:
         table.publish()
         self._warn(topic, table.describe_problems())
         self._warn(topic, describe_hidden_matches(self._db, query, context.usage, topic))
-
-    def _open_serde(self) -> Serde | ClientError:
-        """Binary data may merely look as if it named a schema, so a missing registry does not fail the query."""
-        try:
-            return Serde(registry_of(self._options), lambda error: None)
-        except ClientError as error:
-            return error
 
     def _warn(self, table: str | None, problems: Iterable[str]) -> None:
         self._warnings += (f"{table}: {problem}" if table else problem for problem in problems)

@@ -11,9 +11,10 @@ import msgspec
 
 from admin.columns import Data, FetchedRecords
 from client.errors import ClientError
+from client.schemas.decoder import LenientDecoder
 from client.schemas.errors import SerializationError
-from client.schemas.serde import Decoded, Serde
-from client.schemas.wire import Headers, SchemaId, Source, schema_header, schema_id_in
+from client.schemas.serde import Decoded
+from client.schemas.wire import Headers, SchemaId, Source, schema_header
 from commands.sql import shapes
 from commands.sql.columns import Origin
 from commands.sql.resolution import Resolution
@@ -25,13 +26,12 @@ from common.quantities import pluralize
 
 
 class TopicTable(Table):
-    def __init__(
-        self, context: Context, topic: str, get_serde: Callable[[], Serde | ClientError], *, has_latest: bool
-    ) -> None:
+    def __init__(self, context: Context, topic: str, decoder: LenientDecoder, *, has_latest: bool) -> None:
         needed = {"_value", *(META[:4] if has_latest else ())}
         meta = [name for name in META if name in needed or context.usage.uses([name])]
         super().__init__(context, topic, Origin.TOPIC, meta, ["key_bytes"] * has_latest)
-        self._get_serde, self._has_latest = get_serde, has_latest
+        self._decoder, self._has_latest = decoder, has_latest
+        self._sources = {part: Source(topic, part) for part in ("key", "value")}
         self._versions: SchemaVersions | None = None
         self._resolutions: dict[tuple[SchemaId, str | None], tuple[Resolution, bool]] = {}
         """For each schema and message, also whether it leaves types open."""
@@ -108,9 +108,8 @@ class TopicTable(Table):
     def _resolve(self, decoded: Decoded) -> tuple[Resolution, bool]:
         key = decoded.schema_id, decoded.message
         if key not in self._resolutions:
-            serde, usage = self._get_serde(), self._context.usage
-            assert isinstance(serde, Serde)
-            writer = serde.registry.schema(decoded.schema_id, Source(self.name, "value").subject)
+            serde, usage = self._decoder.serde, self._context.usage
+            writer = serde.registry.schema(decoded.schema_id, self._sources["value"].subject)
             self._versions = self._versions or SchemaVersions(serde.registry, self.name)
             try:
                 newer = self._versions.find_newer_types(*key)
@@ -128,17 +127,12 @@ class TopicTable(Table):
 
     def _decode(self, data: Data, headers: Headers, part: str) -> Decoded | None:
         """Returns None if the data has no schema, or cannot be decoded."""
-        if data is None or (schema_id_in(data) is None and schema_header(part, headers) is None):
-            return None
-        serde = self._get_serde()
-        try:
-            if isinstance(serde, ClientError):
-                raise SerializationError(str(serde))
-            return serde.decode_or_explain(data, Source(self.name, part), headers)
-        except SerializationError as error:
-            cause = f": {error}"
-            self._undecoded[part, cause if len(self._undecoded) < 10 or (part, cause) in self._undecoded else ""] += 1
-            return None
+        found = self._decoder.decode(data, self._sources[part], headers)
+        if not isinstance(found, SerializationError):
+            return found
+        cause = f": {found}"
+        self._undecoded[part, cause if len(self._undecoded) < 10 or (part, cause) in self._undecoded else ""] += 1
+        return None
 
 
 def _headers_json(headers: Headers) -> bytes | None:

@@ -123,4 +123,6 @@ def test_each_export_says_that_an_open_transaction_has_ended_it(tools):
         assert tools.consume_values(topic, "-e", "-g", new_name()) == [1, 2, 3]
         assert "can contain aborted records" in tools.warnings
         assert "open transaction" in tools.download(topic).splitlines()[-1]
+        assert json.loads(tools.run("sql", f"select count(*) n from {topic}")) == {"n": 1}
+        assert "open transaction" in tools.warnings
         client.abort_transaction(DEADLINE_S)
