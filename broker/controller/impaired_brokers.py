@@ -29,7 +29,7 @@ logger = logging.getLogger(__name__)
 DEMOTION_S: Final = 180.0
 RESIGN_INTERVAL_S: Final = 60.0
 """An impaired controller that is elected again so soon stays, and moves its leaderships itself."""
-VERDICTS_PER_ROUND: Final = 8
+VERDICTS_PER_ROUND: Final = 3
 """While no report has news, the brokers are judged at most this often during one heartbeat of each."""
 
 
@@ -93,8 +93,11 @@ class ImpairedBrokers:
         self._drop_stale_reports(cluster)
         active = (each for each in cluster.brokers.values() if each.is_active)
         machines = find_machines(list_hosts(active, self._controller.view.settings.inter_broker_listener))
+        newest_epoch = max((each.epoch for each in cluster.brokers.values()), default=-1)
         reports = {
-            node: each.drop_restarted_peers(cluster) for node, each in self._received.items() if node in machines
+            node: each.report if each.metadata_offset >= newest_epoch else each.drop_restarted_peers(cluster)
+            for node, each in self._received.items()
+            if node in machines
         }
         evidence = Evidence(machines, reports, self._fault_after_ms)
         previous, self._impairments = self._impairments, evidence.find_impairments()

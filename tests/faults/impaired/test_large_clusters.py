@@ -45,11 +45,8 @@ def test_the_number_of_verdicts_does_not_grow_with_the_cluster():
 
     async def test():
         await asyncio.sleep(12)
-        with (
-            patch.object(impaired_brokers, "VERDICTS_PER_ROUND", 2),
-            patch.object(impaired_brokers, "Evidence", wraps=impaired_brokers.Evidence) as evidence,
-        ):
+        with patch.object(impaired_brokers, "Evidence", wraps=impaired_brokers.Evidence) as evidence:
             await asyncio.sleep(4)
-        assert 0 < evidence.call_count <= 4
+        assert 0 < evidence.call_count <= 6, "as for three nodes"
 
     cluster.run(test)

@@ -114,6 +114,14 @@ def test_the_nodes_of_a_machine_are_one_fault(faults, expected):
     assert weigh(build_reports(size=4, **faults), {1: "a", 4: "a"}).find_impairments().keys() == expected
 
 
+def test_of_two_machines_the_one_that_can_be_reached_leads():
+    """Witnesses are nodes, so two on one machine suffice if there is no third machine to contradict them. Either
+    firewall may be the cause, but only leaders that the followers reach can commit."""
+    machines = {2: "a", 3: "a"}
+    assert weigh(build_reports(failing=TO_FIRST), machines).find_impairments() == {1: PORT}
+    assert not weigh(build_reports(failing=FROM_FIRST), machines).find_impairments(), "no third machine confirms it"
+
+
 def test_a_leadership_does_not_move_within_an_impaired_machine():
     view = build_view([1, 2, 3], [1, 2, 3], [])
     [(record, _)] = run_to_completion(impaired_broker_records(view, PORT, set(), [replace(PORT, node=2)]))
