@@ -91,7 +91,8 @@ class BacklogTracker:
         waited = position.history.measure_wait(position.next_offset, now_s)
         # A higher limit is the owner's answer to the problem, which must not stay undecided for as long.
         may_be_late = waited.seconds >= policy.limit_s or (waited.is_lower_bound and not self._is_limit_raised)
-        has_new_low = position.new_low_s > now_s - policy.limit_s
+        is_waiting = position.is_member_catching_up and position.idle_s >= policy.limit_s / 2
+        has_new_low = is_waiting or position.shrunk_s > now_s - policy.limit_s
         if position.trend is Progress.CATCHING_UP or has_new_low or not may_be_late:
             return None
         is_moving = position.trend is Progress.FALLING_BEHIND and position.idle_s < policy.limit_s / 2

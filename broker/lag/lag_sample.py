@@ -15,9 +15,10 @@ class LagSample(NamedTuple):
     is_wait_lower_bound: bool
 
 
-def sum_positions(positions: Collection[Position], now_s: float) -> LagSample:
+def sum_positions(positions: Collection[Position], partitions: int, now_s: float) -> LagSample:
     """Without a commit, the records since the group came are the least that it has to read. As in `summarize`, topics
-    that the members no longer read have no wait."""
+    that the members no longer read have no wait. `partitions` counts all of its topics: a group without members has
+    positions only where it has committed."""
     has_members = any(each.has_members for each in positions)
     lag, waited_s, is_lag_unknown, is_wait_unknown = 0, 0.0, False, False
     for each in positions:
@@ -30,4 +31,5 @@ def sum_positions(positions: Collection[Position], now_s: float) -> LagSample:
         if each.has_members == has_members and (waited := each.measure_wait(now_s)) is not None:
             waited_s = max(waited_s, waited.seconds)
             is_wait_unknown |= waited.is_lower_bound
+    is_lag_unknown |= lag > 0 and len(positions) < partitions
     return LagSample(lag, waited_s, is_lag_unknown, is_lag_unknown or is_wait_unknown)

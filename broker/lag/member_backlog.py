@@ -18,9 +18,22 @@ def has_old_records(position: Position, limit_s: float) -> bool:
     return position.longest_wait_s >= limit_s / 2
 
 
+def track_commits(positions: Collection[Position]) -> bool:
+    """Is called after each sample. Returns whether a commit has left a smaller backlog than the one before.
+
+    Until records have waited for the limit, the low begins again with each sample, so even a member that is too slow
+    reaches one with each rare commit."""
+    total = sum(each.above_commit + each.growth for each in positions)
+    has_moved = any(each.last_move for each in positions)
+    for each in positions:
+        each.above_commit = 0 if has_moved else each.above_commit + each.growth
+    return has_moved and total < 0
+
+
 def note_progress(positions: Collection[Position], limit_s: float, now_s: float) -> None:
     """Takes the partitions of one member after a sample. Marks them if a commit takes their backlog to a new low."""
     moved = [each for each in positions if each.last_move is not None]
+    has_shrunk = track_commits(positions)
     if _begins_again(positions, moved, limit_s, now_s):
         for each in positions:
             each.above_low = 0
@@ -35,6 +48,7 @@ def note_progress(positions: Collection[Position], limit_s: float, now_s: float)
             each.above_low = 0
             if is_progress:
                 each.new_low_s = now_s
+                each.shrunk_s = now_s if has_shrunk else each.shrunk_s
 
 
 def _works_off_backlog(position: Position, limit_s: float) -> bool:

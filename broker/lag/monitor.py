@@ -276,11 +276,13 @@ class LagMonitor:
     def list_samples(self) -> Iterator[tuple[str, LagSample, bool, frozenset[str]]]:
         """Yields each group and queue with its lag at the last sample, whether it is in use, and its topics."""
         shards = self._find_shards() if self.has_sampled() else {}
+        by_name = self._image().topics.by_name
         for group in self._sampled.values():
             if group.topics and shards.get(group.shard.topic_partition.partition) is group.shard:
                 positions = [each for of_topic in group.topics.values() for each in of_topic.values()]
                 topics = frozenset(name for name, _ in group.topics)
-                yield group.id, sum_positions(positions, self._sampled_s), not group.is_unused, topics
+                partitions = sum(len(by_name[each].partitions) for each in topics if each in by_name)
+                yield group.id, sum_positions(positions, partitions, self._sampled_s), not group.is_unused, topics
 
     def report_backlogs(self) -> Iterator[Backlog]:
         """Yields the verdicts of the last sample."""

@@ -91,6 +91,10 @@ class Position(msgspec.Struct, eq=False, gc=False):
     # What that module concludes.
     above_low: int = 0
     """This partition's growth since the total backlog of its member was lowest."""
+    above_commit: int = 0
+    """Its growth since the member's last commit."""
+    shrunk_s: float = -math.inf
+    """The last new low that was also below the backlog at the commit before."""
     new_low_s: float = -math.inf
     is_member_catching_up: bool = False
     """Whether that was within the limit, and since this partition's last move."""

@@ -20,7 +20,7 @@ from broker.lag.group_offsets import (
     read_assignments,
 )
 from broker.lag.history import EndOffsetHistory
-from broker.lag.member_backlog import has_old_records, note_progress
+from broker.lag.member_backlog import has_old_records, note_progress, track_commits
 from broker.lag.position import Position, Thresholds
 from protocol.extensions.group_backlog import Backlog, BacklogKind, WatchedGroup, WatchedTopic
 from protocol.ids import TopicPartition, Uuid, uuid_to_string
@@ -122,6 +122,8 @@ class SampledGroup:
                 note_progress([unassigned.pop(each) for each in partitions if each in unassigned], limit_s, now_s)
                 yield
             note_progress(unassigned.values(), limit_s, now_s)
+        else:
+            track_commits([each for each in positions if not each.idle_inputs or each.above_commit])
         for each in positions:
             each.is_member_catching_up = each.new_low_s > each.moved_s and each.new_low_s > now_s - limit_s
 

@@ -95,15 +95,20 @@ def test_rare_commits_that_leave_old_records_are_progress_for_a_member_that_had_
     assert "stuck" not in verdicts and "stuck" not in shown
 
 
-@pytest.mark.parametrize(("arriving", "expected"), [(1, ""), (4, "group-too-slow@35")])
+@pytest.mark.parametrize(("arriving", "expected"), [(1, ""), (4, "group-too-slow@20")])
 def test_a_member_is_too_slow_only_without_new_lows(arriving, expected):
-    """Every ten minutes, it commits much of one partition and a little of the others, whose lag grows. Lows count
-    from minute 15, when a record has waited for the limit, so the commit at minute 20 is one in both cases."""
+    """Every ten minutes, it commits much of one partition and a little of the others, whose lag grows."""
 
     def committed(number, t):
         return t // 600 * (10 if number else 6000)
 
     assert follow(committed, lambda number, t: 200_000 + arriving * t)[0] == expected
+
+
+@pytest.mark.parametrize("commit_s", [10, 30, 120])
+def test_rare_commits_do_not_delay_the_report_of_a_slow_member(commit_s):
+    verdict, minute = follow(lambda number, t: (t - t % commit_s) // 2, live)[0].split()[-1].split("@")
+    assert verdict == "group-too-slow" and int(minute) <= 30
 
 
 REPORTED = {
