@@ -138,7 +138,7 @@ def _list_moments(
         values = {label: series[index] for label, series in lines.items()}
         texts = [f"{label and f'{label}: '}{_format_value(each, as_text)}" for label, each in values.items()]
         if missing := {broker for each in values.values() if each for broker in each.missing_brokers}:
-            texts.append(f"data of {name_brokers(missing)} is missing")
+            texts.append(f"data of {name_brokers(missing)} is incomplete")
         rank = round(100 * find_peak([list(values.values())]) / top)
         if index in started:
             texts.append(f"{name_brokers(started[index])} started")

@@ -9,6 +9,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
+from broker.api.handlers.barnabas_backup import _HANDLERS, CLIENT_CALL_BYTES_MAX
 from broker.backup.messages import GetMetadataBatch, GetStatus
 from protocol.acls import Operation, PatternType, Permission, ResourceType
 from protocol.apis import BARNABAS_BACKUP
@@ -309,8 +310,18 @@ async def test_the_private_api_needs_cluster_action(cluster):
     ]
     await cluster.ask(machine, CreateAclsRequest(creations=creations), 3, CreateAclsResponse)
     await asyncio.sleep(1)
-    response = await call(msgspec.msgpack.encode(GetStatus()))
-    assert (response.error_code, response.reply) == (ErrorCode.CLUSTER_AUTHORIZATION_FAILED, b"")
+    series = {"type": "ReadSeries", "resolution": 1, "count": 1}
+    others = [GetStatus(), *({"type": each} for each in (*_HANDLERS, "Unknown")), [], {}]
+    for payload in (
+        b"",
+        b"garbage",
+        *map(msgspec.msgpack.encode, (*others, series | {"name": "x" * CLIENT_CALL_BYTES_MAX})),
+    ):
+        response = await call(payload)
+        assert (response.error_code, response.reply) == (ErrorCode.CLUSTER_AUTHORIZATION_FAILED, b"")
+    assert not (await call(msgspec.msgpack.encode(series))).error_code
+    for invalid in ({"resolution": 0}, {"count": "all"}):
+        assert (await call(msgspec.msgpack.encode(series | invalid))).error_code == ErrorCode.INVALID_REQUEST
 
 
 def test_a_node_without_the_setting_imports_no_part_of_the_backup():

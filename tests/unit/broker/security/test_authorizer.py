@@ -125,3 +125,16 @@ async def test_denials_of_many_names_are_logged_a_little_later(
     assert {message.partition("Topic:LITERAL:")[2].partition(" ")[0] for message in caplog.messages[1:]} == set(names)
     assert sum("resourceRefCount = 2 based on rule DefaultDeny" in message for message in caplog.messages) == 1
     assert (authorizer.allowed, authorizer.denied) == (2, 800)
+
+
+def test_all_names_are_allowed_only_by_a_wildcard_without_any_denial():
+    def allows_all(*records, **options):
+        return loaded(*records, **options).allows_all(origin(), Operation.DESCRIBE, TOPIC)
+
+    wildcard = record(resource_name="*")
+    assert allows_all(wildcard) and allows_all(super_users=("User:alice",))
+    assert not allows_all(record(), default=True)
+    assert not allows_all(record(resource_name="*", pattern_type=PatternType.PREFIXED))
+    assert not allows_all(
+        wildcard, record(2, principal="User:*", operation=Operation.ALL, permission_type=Permission.DENY)
+    )
