@@ -1,0 +1,112 @@
+"""Runs a cluster command against a `VirtualCluster`.
+
+A command blocks, so it gets a thread. That thread and the event loop take turns, so a seed still decides the whole run.
+"""
+
+import asyncio
+import io
+import json
+import threading
+import time
+from contextlib import ExitStack, redirect_stderr, redirect_stdout
+from queue import SimpleQueue
+from typing import NamedTuple
+from unittest.mock import patch
+
+from client.client import Client
+from commands.main import main
+from tests.support.virtual_cluster import PORT
+
+
+class CommandResult(NamedTuple):
+    code: int
+    rows: list
+    stderr: str
+
+
+class _CommandThread(threading.Thread):
+    def __init__(self, words):
+        super().__init__(daemon=True)
+        self._words = words
+        self._calls, self._results = SimpleQueue(), SimpleQueue()
+        self._outcome = None
+
+    def run(self):
+        try:
+            self._outcome = main(self._words)
+        except BaseException as error:
+            self._outcome = error
+        self._calls.put(None)
+
+    def call(self, function, *arguments):
+        """Lets the event loop await the function."""
+        self._calls.put((function, arguments))
+        if isinstance(result := self._results.get(), Exception):
+            raise result
+        return result
+
+    async def serve(self):
+        self.start()
+        while (call := self._calls.get()) is not None:
+            try:
+                self._results.put(await call[0](*call[1]))
+            except OSError as error:
+                self._results.put(error)
+        self.join()
+        if isinstance(self._outcome, BaseException):
+            raise self._outcome
+        return self._outcome
+
+
+class _Socket:
+    def __init__(self, thread, address, timeout_s):
+        self._thread, self._timeout_s = thread, timeout_s
+        self._reader, self._writer = self._wait(asyncio.open_connection, address.host, address.port)
+
+    def _wait(self, function, *arguments):
+        async def run():
+            async with asyncio.timeout(self._timeout_s):
+                result = function(*arguments)
+                return await result if asyncio.iscoroutine(result) else result
+
+        return self._thread.call(run)
+
+    def settimeout(self, timeout_s):
+        self._timeout_s = timeout_s
+
+    def sendall(self, data):
+        self._wait(self._writer.write, data)
+
+    def recv(self, size):
+        return self._wait(self._reader.read, size)
+
+    def close(self):
+        self._wait(self._writer.close)
+
+
+async def run_command(cluster, *words):
+    """The command opens no real socket."""
+    bootstrap = ",".join(f"{each.host}:{PORT}" for each in cluster.machines)
+    thread = _CommandThread([*map(str, words), "--json", "-b", bootstrap])
+    output, errors, real_monotonic = io.StringIO(), io.StringIO(), time.monotonic
+
+    def monotonic():
+        return cluster.loop.now if threading.current_thread() is thread else real_monotonic()
+
+    def sleep(seconds):
+        thread.call(asyncio.sleep, seconds)
+
+    with ExitStack() as stack:
+        for each in (
+            patch("socket.socket.connect", side_effect=AssertionError("a real connection")),
+            patch("client.connection.open_connection", lambda address, left: _Socket(thread, address, left())),
+            patch("client.connection.Connection.was_closed_while_idle", lambda self: self._socket._reader.at_eof()),
+            patch.dict(Client.__init__.__kwdefaults__, clock=monotonic, sleep=sleep),
+            patch.multiple(time, monotonic=monotonic, sleep=sleep),
+            patch("commands.clusters.main.prepare"),
+            redirect_stdout(output),
+            redirect_stderr(errors),
+        ):
+            stack.enter_context(each)
+        code = await thread.serve()
+    return CommandResult(code, [json.loads(each) for each in output.getvalue().splitlines()], errors.getvalue())
