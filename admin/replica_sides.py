@@ -11,6 +11,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from client.errors import ClientError
 from client.topics import Partition
+from protocol.extensions.recopy_call import RecopyReply
 from protocol.extensions.replica_differences import ReplicaDifference
 from protocol.ids import TopicPartition
 from protocol.internal_topics import COORDINATOR_TOPICS, REMOTE_LOG_METADATA_TOPIC, SCHEMAS_TOPIC
@@ -110,13 +111,29 @@ def plan_keep(
     )
 
 
-def describe_other_holders(topic: str, *, is_tiered: bool, has_backup: bool) -> Iterator[str]:
-    """Names what else may hold the records that are given up, since only replicas are copied again."""
+def describe_tiered_records(name: TopicPartition, broker: int, reply: RecopyReply) -> Iterator[str]:
+    """Names the offsets that stay wrong in tiered storage, as the chosen leader has found them."""
+    for ranges, verb in (
+        (reply.wrong_offsets, "has"),
+        (reply.unchecked_offsets, "could not be compared, and may have"),
+    ):
+        if ranges:
+            offsets = ", ".join(str(first) if first == last else f"{first} to {last}" for first, last in ranges)
+            yield f"{name}: Tiered storage {verb} the other side's records at these offsets: {offsets}."
+    if reply.wrong_offsets or reply.unchecked_offsets:
+        place = f"saved in {reply.stray_path} on broker {broker}" if reply.stray_path else "not saved"
+        yield f"{name}: Restores get the tiered records, as consumers will. The kept local ones are {place}."
+
+
+def describe_other_holders(topic: str, *, is_tiered: bool, has_backup: bool, stores_choices: bool) -> Iterator[str]:
+    """Names what else may hold the records that are given up. `stores_choices` is false for release 0.6."""
     yield f"{topic}: {_READERS.get(topic, 'Consumers may already have read the other records.')}"
     if is_tiered:
         yield (
             f"{topic}: Segments in tiered storage stay as they are. If the other side has uploaded one, consumers get "
             "its records once the local segment is deleted."
         )
-    if has_backup:
+    if has_backup and stores_choices:
+        yield "The backup uploads the kept logs again, and is incomplete until then. Its older points stay as they are."
+    elif has_backup:
         yield "The backup may have the other records, also in its future points. Give it a new, empty URL afterwards."

@@ -576,7 +576,7 @@ BACKUP_INCOMPLETE: Final = _declare(
     "backup-incomplete",
     Area.BACKUP,
     Urgency.VARIES,
-    "Some partitions have no leader.",
+    "Some partitions have no leader, or the chosen side of different replicas is not uploaded yet.",
     impact=Impact.RISK,
     headline="the backup is at risk",
     alerts="BackupTooOld",

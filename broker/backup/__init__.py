@@ -7,6 +7,7 @@
     planning.py       decides which offsets to upload; batches.py leaves out damaged ones
     maintenance.py    adds ranges to upload again (rewriting.py): damaged ones, small and scattered ones
                       (consolidation.py), and those that share an object with deleted records (erasure.py)
+    choices.py        tells whether the backup has the chosen side of replicas that differed
     checker.py        compares the store with the latest point (check_jobs.py), and starts repairs
     writer.py         appends points, once ownership.py has found that the backup is this cluster's
     expiry.py         deletes old points, also in a full store

@@ -14,6 +14,7 @@ from broker.environment.steady_clock import SteadyClock
 from broker.metadata.image import MetadataImage
 from broker.metadata.registrations import Endpoint
 from broker.network.peer import Peer
+from broker.repair.history import Choices
 from broker.replication.replica_manager import ReplicaManager
 from config.cluster_settings import report_settings
 from config.node_config import NodeConfig
@@ -37,6 +38,7 @@ class BackupContext:
     tiered: StoreSettings | None
     """Those of tiered storage, if it is enabled."""
     replicas: ReplicaManager
+    choices: Callable[[], Choices]
     image: Callable[[], MetadataImage]
     refresh_metadata: Callable[[], Awaitable[bool]]
     """Commits a metadata record and waits for it, so that `image` is newer than the call. False means a timeout."""

@@ -26,6 +26,7 @@ from msgspec.structs import replace
 
 from broker.backup.brokers import Brokers, gather
 from broker.backup.checker import Checker
+from broker.backup.choices import describe_pending, list_backed_up
 from broker.backup.context import BackupContext
 from broker.backup.cut_positions import CutPositions
 from broker.backup.draft import Draft
@@ -39,6 +40,7 @@ from broker.backup.status import BackupError, CheckResult, Instant, RetryError
 from broker.backup.writer import PointWriter
 from broker.environment.time_slicing import compute_in_slices, group_by, in_slices
 from broker.metadata.image import MetadataImage, TopicsImage
+from broker.repair.history import Choices, merge_choices
 from protocol.ids import Uuid
 from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
 from storage.backup.points import BrokerSettings, PartitionBackup, PartitionKey
@@ -87,6 +89,11 @@ class Coordinator:
         self.checker = Checker(context, writer, self._maintenance, known)
         self.gaps = self.stale = ""
         """They describe the offsets and the partitions that the latest point lacks."""
+        self._choices: Choices = ()
+        self.backed_up_choices: Choices | None = None
+        """None until the brokers have been asked."""
+        self.rejected = ""
+        """Describes the partitions whose chosen records the latest point may lack."""
         self.has_succeeded = False
         self._last_cut_s: float | None = None
         self._new_bytes = 0
@@ -104,6 +111,7 @@ class Coordinator:
         broker_ids = sorted(broker.id for broker in members)
         polled = await self._call_all(broker_ids, Poll(self._context.store.description))
         self._settings = [BrokerSettings(broker_id, reply.settings) for broker_id, reply in polled.items()]
+        self._update_choices(polled)
         incarnations = [broker.incarnation_id for broker in members]
         if incarnations != self._members:
             # A broker that has stopped may have written a point.
@@ -126,10 +134,18 @@ class Coordinator:
         if is_expiry_due:
             await expiry.plan()
         cut = await self._take_cut(broker_ids)
+        self._update_choices(cut.replies)
         await self._make_point(cut)
+        self._update_choices({})
         self._digests = _digests(cut.replies)
         self._note_current(cut.time)
         self.has_succeeded = True
+
+    def _update_choices(self, replies: Mapping[int, Reply]) -> None:
+        reported = {each for reply in replies.values() for each in reply.choices}
+        self._choices = merge_choices(reported.union(self._choices), self._context.replicas.has_topic)
+        self.backed_up_choices = list_backed_up(self._choices, self._writer.latest)
+        self.rejected = describe_pending(self._choices, self.backed_up_choices, self._context.image().topics)
 
     async def _read_age(self) -> None:
         """The next complete point may take long, and an operator who considers a restore needs the age meanwhile."""
@@ -147,7 +163,7 @@ class Coordinator:
         """Whether a point may be needed although nothing has changed."""
         writer, maintenance = self._writer, self._maintenance
         is_rewriting = maintenance.is_repairing or maintenance.is_erasing or self._is_erasure_due(now)
-        return is_rewriting or writer.draft.needs_full or writer.is_proof_deleted
+        return is_rewriting or writer.draft.needs_full or writer.is_proof_deleted or bool(self.rejected)
 
     async def _finds_other_writer(self, now: Instant) -> bool:
         """A busy cluster notices a restore by the conditional write of its next point, but an idle one writes none."""
@@ -189,6 +205,7 @@ class Coordinator:
         image = self._context.image()
         moved = await self._check_positions(cut, image, basis)
         self._wait_for_leaders(positions.stale, image)
+        writer.draft.apply_choices(self._choices, positions.valid)
         await in_slices(self._keep_unlisted_records(image), self._clock)
         optional = await self._optional_spans(cut)
         only = None

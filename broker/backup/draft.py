@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
+from msgspec.structs import replace
+
 from broker.backup.messages import Position, Span, Task, Uploaded
 from broker.backup.planning import Plan, apply, plan
 from broker.metadata.partitions import PartitionRegistration
+from broker.repair.history import Choices
 from storage.backup.points import PartitionBackup, PartitionKey, PointHeader
 from storage.backup.state import BackupState
 
@@ -37,6 +40,15 @@ class Draft:
         """Returns the partitions that need a plan even at the same position. `planning.plan` is pure: once it has had
         no effect on a partition, it has none until its arguments change."""
         return self._changed | self._changed_before
+
+    def apply_choices(self, choices: Choices, positions: Mapping[PartitionKey, Position]) -> None:
+        """Makes the next plan upload the whole logs whose ranges may be of a rejected side (choices.py)."""
+        for choice in choices:
+            key = choice.key
+            old = self.partitions.get(key) or PartitionBackup(topic_id=choice.topic_id, partition=choice.partition)
+            if key in positions and old.chosen_epoch < choice.leader_epoch <= positions[key].leader_epoch:
+                self.partitions[key] = replace(old, needs_upload=True, chosen_epoch=choice.leader_epoch)
+                self._changed.add(key)
 
     def plan(
         self,

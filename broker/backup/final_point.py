@@ -20,6 +20,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from broker.backup.checker import Checker
+from broker.backup.choices import describe_pending, list_backed_up
 from broker.backup.context import BackupContext
 from broker.backup.coordinator import describe_gaps
 from broker.backup.draft import is_final
@@ -69,7 +70,9 @@ async def finish_backup(context: BackupContext, writer: PointWriter, uploader: U
     except TimeoutError:
         failure = failure or (State.FAILING, "barnabas.backup.stop.timeout.ms has passed")
     gaps = await compute_in_slices(describe_gaps(writer.draft.partitions, context.image()), context.environment.clock)
-    return judge(Evidence(checker.result, failure, gaps))
+    choices = context.choices()
+    rejected = describe_pending(choices, list_backed_up(choices, writer.latest), context.image().topics)
+    return judge(Evidence(checker.result, failure, gaps, rejected=rejected))
 
 
 async def _write_final_point(
@@ -84,6 +87,7 @@ async def _write_final_point(
     final, others = _snapshots(context, image, known, is_repair=repair is not None)
     snapshots = final | others
     positions = {key: each.position() for key, each in snapshots.items()}
+    draft.apply_choices(context.choices(), positions)
     spans = {} if repair is None else await compute_in_slices(repair.plan(draft, positions, 0), clock)
     await in_slices(draft.plan(positions, spans), clock)
     uploaded = await uploader.upload(writer.backup_id, writer.next_number, snapshots, draft.tasks())
@@ -98,6 +102,10 @@ async def _write_final_point(
             del draft.partitions[key]
     if draft.unfinished.keys() - diverged:
         raise RetryError(uploaded.problem or f"{len(draft.unfinished)} partitions are still being uploaded")
+    for key in others.keys() - diverged:
+        # This follower may be of a rejected side, and has added records without a new leader epoch.
+        if context.replicas.has_difference(others[key].replica.topic_partition, key[0]):
+            draft.partitions[key] = replace(draft.partitions[key], chosen_epoch=-1)
     partitions = dict(known)
     partitions.update((key, replace(draft.partitions[key], is_final=True)) for key in final)
     partitions.update((key, draft.partitions[key]) for key in others if key not in diverged)

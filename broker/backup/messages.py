@@ -10,6 +10,7 @@ import enum
 import msgspec
 
 from broker.backup.status import BackupError, BackupStatus
+from broker.repair.history import Choices
 from protocol.ids import Uuid
 from storage.backup.points import Gap, PartitionKey, Range
 from storage.remote.errors import StoreFullError
@@ -160,3 +161,5 @@ class Reply(msgspec.Struct, frozen=True, omit_defaults=True):
     has_only_changes: bool = False
     """Whether `positions` and `removed` are the changes since `Resume.known_digest`. Earlier releases send all."""
     removed: list[PartitionKey] = []
+    choices: Choices = ()
+    """In the replies to `Poll` and `Resume`."""

@@ -117,6 +117,7 @@ def _target(old: PartitionBackup | None, position: Position) -> PartitionBackup:
         end_offset=position.end_offset,
         ranges=ranges[bisect_right(ranges, start_offset, key=_END) :],
         gaps=gaps and tuple(each for each in gaps if each.end_offset > start_offset),
+        chosen_epoch=-1 if old is None else old.chosen_epoch,
     )
 
 

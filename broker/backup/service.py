@@ -11,11 +11,12 @@ import msgspec
 from msgspec.structs import replace
 
 from broker.backup.brokers import Brokers
+from broker.backup.choices import PendingChoices
 from broker.backup.context import BackupContext
 from broker.backup.coordinator import Coordinator
 from broker.backup.final_point import RETRY_S, finish_backup
 from broker.backup.jobs import claim_empty_store, read_backup_id
-from broker.backup.messages import Call, GetMetadataBatch, GetStatus, Poll, Reply
+from broker.backup.messages import Call, GetMetadataBatch, GetStatus, Poll, Reply, Resume
 from broker.backup.ownership import (
     OtherClusterError,
     TakenOverError,
@@ -82,6 +83,7 @@ class BackupService:
         """The last status of another coordinator."""
         self._logged = State.STARTING
         self._has_claimed = False
+        self._pending_choices = PendingChoices()
         self._current: Instant | None = None
         """The backup has everything that was committed then."""
         self._proven: Instant | None = None
@@ -103,6 +105,9 @@ class BackupService:
                 evidence = evidence._replace(reported=None)
             status = replace(status, check=checker.result, proven_point=checker.proven_point, is_owner=writer.is_owner)
             status = replace(status, backup_id=writer.backup_id, url=self._url, shares_segments=False)
+            if coordinator.backed_up_choices is not None:
+                status = replace(status, choices=coordinator.backed_up_choices)
+                evidence = evidence._replace(rejected=coordinator.rejected)
             self._current = _later(self._current, coordinator.current)
             self._proven = _later(self._proven, checker.proven)
         if self._fence is not None:
@@ -118,7 +123,8 @@ class BackupService:
             status = replace(status, current_ms=self._current.wall_ms, age_ms=self._age_ms(self._current))
         if self._proven is not None:
             status = replace(status, proven_ms=self._proven.wall_ms, proven_age_ms=self._age_ms(self._proven))
-        state, reason = judge(evidence)
+        pending = self._pending_choices.describe(self._context.choices(), status.choices, self._context.image().topics)
+        state, reason = judge(evidence._replace(rejected=evidence.rejected or pending))
         return replace(status, state=state, reason=reason, unproven_ms=self._age_ms(self._proven))
 
     @property
@@ -183,6 +189,8 @@ class BackupService:
         if isinstance(call, GetMetadataBatch):
             return await describe_metadata_batch(call, self._context)
         reply = await self._participant.handle(call)
+        if isinstance(call, Poll | Resume):
+            reply = replace(reply, choices=self._context.choices())
         return replace(reply, settings=self._context.report_settings()) if isinstance(call, Poll) else reply
 
     def start(self) -> None:

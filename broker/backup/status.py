@@ -7,6 +7,7 @@ from typing import ClassVar, NamedTuple
 
 import msgspec
 
+from broker.repair.history import Choices
 from protocol.extensions.backup_status import BACKUP_STATUS_PREFIX
 from protocol.ids import ZERO_UUID, Uuid
 from storage.remote.errors import StoreError, StoreFullError
@@ -60,6 +61,8 @@ class Evidence(NamedTuple):
     """Until this broker has itself made and checked a point: the state that it knew before, or the coordinator's."""
     stalled_s: float = 0.0
     """The duration of an attempt that takes too long. A store that hangs raises no error."""
+    rejected: str = ""
+    """Describes the partitions in which the latest point may have the records of a side that was not chosen."""
 
 
 def judge(evidence: Evidence) -> Verdict:
@@ -73,6 +76,7 @@ def judge(evidence: Evidence) -> Verdict:
         (State.INCOMPLETE, evidence.stale),
         evidence.reported or (State.OK, ""),
         (State.FAILING, stalled if evidence.stalled_s else ""),
+        (State.INCOMPLETE, evidence.rejected),
     )
     return next((each for each in problems if each[1] or each[0] is State.STARTING), (State.OK, ""))
 
@@ -107,6 +111,8 @@ class BackupStatus(msgspec.Struct, frozen=True):
     backup_id: Uuid = ZERO_UUID
     url: str = ""
     """Where `backup_id` was read. Brokers differ in it while a rolling restart changes the URL."""
+    choices: Choices = ()
+    """Those whose records the latest point has."""
 
     def as_entries(self) -> dict[str, str]:
         """Returns the status as DescribeConfigs shows it."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
@@ -17,6 +18,7 @@ from broker.environment.steady_clock import SteadyClock
 from broker.environment.store_clients import StoreClient
 from broker.metadata.history_choice import find_kept_batch
 from broker.network import broker_links
+from broker.repair.history import Choices
 from broker.replication.replica_manager import ReplicaManager
 from config.backup_secret import secret_of
 from config.node_config import NodeConfig
@@ -43,6 +45,7 @@ def new_backup_service(
     store_client: StoreClient,
     freshness: MetadataFreshnessCheck,
     security: Outgoing,
+    choices: Callable[[], Choices],
 ) -> BackupService:
     """Raises StartupError. Nobody else may use `freshness`: a shared request could be older than the cut."""
     try:
@@ -87,6 +90,7 @@ def new_backup_service(
         ),
         tiered=_tiered_settings(config),
         replicas=replicas,
+        choices=choices,
         image=lambda: quorum.cache.image,
         refresh_metadata=freshness.is_known,
         metadata_batch_at=metadata_batch_at,

@@ -1,11 +1,12 @@
-"""Stores the scrubber's position, the recent repairs and the differences between replicas across restarts. If the file
-is lost, the scrubber starts over and finds the differences again, and earlier repairs no longer count towards a failing
-disk.
+"""Stores the scrubber's position, the recent repairs, the differences between replicas and the chosen sides across
+restarts. If the file is lost, the scrubber starts over and finds the differences again, and earlier repairs no longer
+count towards a failing disk. The other brokers have the choices too.
 """
 
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Final, NamedTuple
 
@@ -66,6 +67,26 @@ class Difference(msgspec.Struct, frozen=True, gc=False):
         )
 
 
+class Choice(NamedTuple):
+    """The replicas of a partition differed, and the records of the leader in this epoch were kept."""
+
+    topic_id: Uuid
+    partition: int
+    leader_epoch: int
+
+    @property
+    def key(self) -> tuple[Uuid, int]:
+        return self.topic_id, self.partition
+
+
+Choices = tuple[Choice, ...]
+
+
+def merge_choices(choices: Iterable[Choice], has_topic: Callable[[Uuid], bool]) -> Choices:
+    """Returns the latest choice of each partition that still exists."""
+    return tuple({each.key: each for each in sorted(choices) if has_topic(each.topic_id)}.values())
+
+
 class History(msgspec.Struct):
     started_ms: int = 0
     finished_ms: int | None = None
@@ -76,6 +97,8 @@ class History(msgspec.Struct):
     """The logs that the scrubber could not read completely when it last tried, each with the cause."""
     differences: dict[str, Difference] = {}
     """By the name of the partition."""
+    choices: Choices = ()
+    """They stay as long as their topics, because the backup can return to an earlier point, or be off for a while."""
 
     def recent_repairs(self, now_ms: int) -> list[Repair]:
         return [each for each in self.repairs if abs(now_ms - each.time_ms) < DAY_MS]

@@ -357,6 +357,7 @@ class LogRepair:
         if log.holes != holes or not log.may_have_gaps:
             raise LogChangedError
         dependent = await self._lane.run(find_dependent_offsets, log, sources[0].compacted_holes)
+        self._check_no_difference_before(max(dependent.stop, clean_end))
         start_offset = min((holes[0].start_offset, *dependent[:1]))
         await self._change(segments[0], log.begin_merge)
         await self._store_manifest()
@@ -375,6 +376,14 @@ class LogRepair:
             if segment.holes:
                 self._report(segment, segment.holes, peers)
         log.end_merge()
+
+    def _check_no_difference_before(self, end_offset: int) -> None:
+        """Below this offset, a merge removes the intact records that its source lacks."""
+        offset = self._manager.find_difference(self._replica.topic_partition, self._replica.topic_id)
+        if offset is not None and offset < end_offset:
+            raise NoSourceError(
+                f"the replicas differ at offset {offset}, and a repair could remove this side's records"
+            )
 
     def _report(self, segment: Segment, defects: Sequence[Defect], peers: Peers) -> None:
         """Logs a finished repair, and passes it to `on_repair`."""

@@ -6,7 +6,8 @@
 | `DifferentLogRecopy` | The operator has chosen the leader's records.           | stays in sync  | becomes stray |
 
 The first happens after a follower's disk was returned to an old snapshot. If it simply caught up, it would keep deleted
-keys and open transactions forever. `broker/replication/removed_tombstones.py` finds such followers.
+keys and open transactions forever. `broker/replication/removed_tombstones.py` finds such followers. If such a log
+also has other records than another replica, it becomes stray too.
 
 An election may still need the old log, so that stays until the copy is synced and has reached the leader's high
 watermark. The copy's folder is named like a deleted log, so any start, also of Apache Kafka, removes an unfinished
@@ -125,18 +126,22 @@ class LogRecopy:
             raise
 
     async def _replace_and_record(self, copy: Log) -> bool:
+        manager, keeps_old_log = self._manager, self._keeps_old_log()
         is_replaced = await self._replace_log(self._replica, copy, lambda: self._may_replace(copy))
         if is_replaced:
-            self._dispose_of_old_log()
-            self._manager.removed_tombstones.record_copy(self._replica, self._removed_end)
+            if keeps_old_log:
+                report_kept_folders(manager.directories, manager.safeguards)
+            else:
+                manager.directories.delete_stray(self._old, manager.clock.wall_ms())
+            manager.removed_tombstones.record_copy(self._replica, self._removed_end)
             await self._lane.run(copy.files.sync_dir, copy.directory)  # It may have taken over a user's files.
         return is_replaced
 
     def _may_replace(self, copy: Log) -> bool:
         return self._is_wanted()
 
-    def _dispose_of_old_log(self) -> None:
-        self._manager.directories.delete_stray(self._old, self._manager.clock.wall_ms())
+    def _keeps_old_log(self) -> bool:
+        return self._manager.has_difference(self._replica.topic_partition, self._replica.topic_id)
 
 
 class DifferentLogRecopy(LogRecopy):
@@ -217,5 +222,5 @@ class DifferentLogRecopy(LogRecopy):
             copy.append_as_follower(records, leader_epoch=self._leader_epoch, now_ms=now_ms)
         copy.flush(now_ms)
 
-    def _dispose_of_old_log(self) -> None:
-        report_kept_folders(self._manager.directories, self._manager.safeguards)
+    def _keeps_old_log(self) -> bool:
+        return True

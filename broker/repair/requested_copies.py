@@ -1,24 +1,30 @@
-"""Runs the copies that `barnabas cluster keep-replica` requests (`recopy.py`), one at a time.
+"""Runs the copies that `barnabas cluster keep-replica` requests, one at a time. A follower copies the leader's log
+(`recopy.py`). The leader copies those of its records that tiered storage lacks into a stray log.
 
-Nothing is stored. After a restart, the old log or the complete copy is in place, and the command asks again.
+Only the choice is stored. After a restart, the old log or the complete copy is in place, and the command asks again.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 import msgspec
 
+from broker.repair.comparison.differences import Differences
+from broker.repair.history import Choice
+from broker.replication.directories.kept_folders import report_kept_folders
+from broker.replication.remote_tier import ComparedCopies
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
-from protocol.errors import ApiError, ErrorCode, StorageError
+from protocol.errors import ApiError, DecodeError, ErrorCode, StorageError
 from protocol.extensions.recopy_call import RecopyLog, RecopyReply, RecopyState
 from protocol.extensions.serialization import to_msgpack
 from protocol.ids import Uuid
+from storage.failures import DiskFullError
 
 if TYPE_CHECKING:
     from broker.repair.recopy import DifferentLogRecopy, ReplaceLog
@@ -35,13 +41,12 @@ class _Job:
     recopy: DifferentLogRecopy | None = None
     problem: str | None = None
     stray_path: str | None = None
+    tiered: ComparedCopies = field(default_factory=lambda: ComparedCopies([], []))
 
 
 class RequestedCopies:
-    def __init__(
-        self, manager: ReplicaManager, replace_log: ReplaceLog, on_copied: Callable[[Uuid, int], Awaitable[None]]
-    ) -> None:
-        self._on_copied = on_copied
+    def __init__(self, manager: ReplicaManager, replace_log: ReplaceLog, differences: Differences) -> None:
+        self._differences = differences
         self._manager = manager
         self._replace_log = replace_log
         self._jobs: dict[tuple[Uuid, int], _Job] = {}
@@ -56,8 +61,12 @@ class RequestedCopies:
         except msgspec.DecodeError as error:
             raise ApiError(ErrorCode.INVALID_REQUEST, str(error)) from None
         key = call.topic_id, call.partition
+        if call.is_chosen:
+            await self._differences.note_choice(Choice(*key, call.leader_epoch))
         replica = self._manager.by_id.get(key)
         problem = self._find_obstacle(replica, call)
+        if call.discards and not call.is_chosen and problem is None:
+            self._manager.rejected_logs[key] = call.leader_epoch
         job = self._jobs.get(key)
         if job is not None and (job.call.leader_id, job.call.leader_epoch) != (call.leader_id, call.leader_epoch):
             job = None
@@ -73,16 +82,15 @@ class RequestedCopies:
                 size_bytes=log.size_bytes,
                 usable_bytes=await self._manager.executor.run(measure_space_for_copies, log.space),
                 is_tiered=log.config.is_tiered,
-                has_backup=has_backup,
             )
-        return to_msgpack(reply)
+        return to_msgpack(msgspec.structs.replace(reply, has_backup=has_backup, stores_choices=True))
 
     def _find_obstacle(self, replica: Replica | None, call: RecopyLog) -> str | None:
         if replica is None:
             return "its log is offline"
         if (replica.state.leader_id, replica.state.leader_epoch) != (call.leader_id, call.leader_epoch):
             return "the partition's leader has just changed"
-        if call.starts and replica.state.is_leader:
+        if call.starts and replica.state.is_leader and not call.is_chosen:
             return "it leads the partition"
         if replica.topic_partition in self._manager.moves:
             return "its log is being moved to another directory"
@@ -101,26 +109,56 @@ class RequestedCopies:
         }
         for job in [each for each in self._jobs.values() if each.state is RecopyState.COPYING]:
             try:
-                job.problem = await self._copy(job)
+                job.problem = await self._run(job)
             except Exception:
                 logger.exception("a requested copy failed")
                 job.problem = "an unexpected error, which the broker's log has"
             job.state = RecopyState.DONE if job.problem is None else RecopyState.FAILED
             job.recopy = None
 
-    async def _copy(self, job: _Job) -> str | None:
-        """Returns why the old log is still in place."""
-        from broker.repair.peers import NoSourceError  # Most nodes never need these.
-        from broker.repair.recopy import DifferentLogRecopy
-
+    async def _run(self, job: _Job) -> str | None:
+        """Returns why the job has failed."""
         call = job.call
         replica = self._manager.by_id.get((call.topic_id, call.partition))
         if (problem := self._find_obstacle(replica, call)) is not None:
             return problem
         assert replica is not None
+        return await (self._save_kept_records if replica.state.is_leader else self._copy_log)(job, replica)
+
+    async def _save_kept_records(self, job: _Job, replica: Replica) -> str | None:
+        from storage.damage.kept_records import merge_ranges, save_as_stray
+
+        manager, directories, log = self._manager, self._manager.directories, replica.log
+        if manager.remote_tier is None or not log.config.is_tiered:
+            return None
+        try:
+            job.tiered = await manager.remote_tier.compare_copies(replica, job.call.offset)
+            ranges = merge_ranges([*job.tiered.wrong, *job.tiered.unchecked])
+            if ranges:
+                offsets = ", ".join(f"{each.start} to {each.stop - 1}" for each in ranges)
+                logger.warning("%s: tiered storage may lack the chosen records at %s", log.topic_partition, offsets)
+            save = partial(save_as_stray, log, ranges, are_strays_logs=directories.are_strays_logs)
+            job.stray_path = await manager.executor.lane(f"{log.log_dir}:recopy").run(save)
+        except DiskFullError as error:
+            return None if job.call.discards else f"{error}. Free some space, or give them up with --discard"
+        except (ApiError, DecodeError, StorageError, OSError) as error:
+            return str(error)
+        if job.stray_path is not None and job.stray_path not in directories.stray_directories:
+            logger.warning("%s: the chosen records at those offsets stay in %s", log.topic_partition, job.stray_path)
+            directories.stray_directories.append(job.stray_path)
+            report_kept_folders(directories, manager.safeguards)
+        return None
+
+    async def _copy_log(self, job: _Job, replica: Replica) -> str | None:
+        """Returns why the old log is still in place."""
+        from broker.repair.peers import NoSourceError  # Most nodes never need these.
+        from broker.repair.recopy import DifferentLogRecopy
+
+        call = job.call
         name, old = replica.topic_partition, replica.log
         logger.warning("%s is copied again from broker %d, whose records were chosen", name, call.leader_id)
         job.recopy = DifferentLogRecopy(self._manager, replica, self._replace_log, call.offset)
+        await self._differences.note_choice(Choice(call.topic_id, call.partition, call.leader_epoch))
         try:
             if not await job.recopy.run():
                 return "the partition's leader or the log's directory has changed"
@@ -131,10 +169,17 @@ class RequestedCopies:
             return str(error)
         job.stray_path = old.directory
         logger.warning("%s: the earlier records of this replica stay in %s", name, old.directory)
-        await self._on_copied(call.topic_id, call.partition)
+        await self._differences.note_copy(call.topic_id, call.partition)
         return None
 
 
 def _describe(job: _Job) -> RecopyReply:
     copied_bytes = 0 if job.recopy is None else job.recopy.copied_bytes
-    return RecopyReply(state=job.state, problem=job.problem, copied_bytes=copied_bytes, stray_path=job.stray_path)
+    return RecopyReply(
+        state=job.state,
+        problem=job.problem,
+        copied_bytes=copied_bytes,
+        stray_path=job.stray_path,
+        wrong_offsets=tuple((each[0], each[-1]) for each in job.tiered.wrong),
+        unchecked_offsets=tuple((each[0], each[-1]) for each in job.tiered.unchecked),
+    )

@@ -36,6 +36,13 @@ class RemoteRecords(NamedTuple):
         return b"".join(each.read(0, each.size) for each in self.part(position, size))
 
 
+class ComparedCopies(NamedTuple):
+    """The offsets at which remote segments have other records than the local log, and those where that is unknown."""
+
+    wrong: list[range]
+    unchecked: list[range]
+
+
 class RemoteReader(Protocol):
     """Its coroutines raise ApiError. A failure of the object store is KAFKA_STORAGE_ERROR, which clients retry."""
 
@@ -97,6 +104,11 @@ class RemoteTier(Protocol):
 
     def apply_local_retention(self, replica: Replica) -> None:
         """Checks the copies of the segments that are past local retention, and then deletes those segments."""
+        ...
+
+    async def compare_copies(self, replica: Replica, offset: int) -> ComparedCopies:
+        """Compares the local records with their remote copies, after replicas have differed at the offset. Raises
+        ApiError, DecodeError, OSError or StorageError."""
         ...
 
     async def remote_prefix(self, replica: Replica, leader_id: int, leader_epoch: int, log: Log) -> RemotePrefix | None:

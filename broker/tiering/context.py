@@ -77,6 +77,12 @@ class TieringContext:
     def config(self) -> NodeConfig:
         return self.layers().effective
 
+    def limit_to_difference(self, replica: Replica, end_offset: int) -> int:
+        """Lowers the offset to where the replicas may differ. The store takes only one side, so the records from there
+        on are neither copied nor deleted by local retention until the operator has chosen."""
+        offset = self.replicas.find_difference(replica.topic_partition, replica.topic_id)
+        return end_offset if offset is None else min(offset, end_offset)
+
     def read_lane(self, log: Log) -> Executor:
         return self.executor.lane(f"{log.log_dir}:read", READ_THREADS)
 

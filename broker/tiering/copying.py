@@ -3,7 +3,8 @@
     check the batches -> write COPY_STARTED -> upload -> write COPY_FINISHED -> the reader applies it -> local retention
 
 So the metadata names every object before it exists, and a local segment outlives the record of its copy. No copy starts
-while the check of the store fails. `failed_copies.py` limits the attempts, and `deletion.py` removes their remains.
+while the check of the store fails, or with records in which the replicas may differ. `failed_copies.py` limits the
+attempts, and `deletion.py` removes their remains.
 
 Counterpart: RemoteLogManager.RLMCopyTask.
 """
@@ -120,7 +121,12 @@ class SegmentCopier:
             return None
         segments = log.segments
         following = floor_of(segments, max(log.tiered_end_offset, log.log_start_offset)) + 1
-        return segments[following].base_offset if following < len(segments) else None
+        if following == len(segments) or self._awaits_choice(replica, segments[following].base_offset):
+            return None
+        return segments[following].base_offset
+
+    def _awaits_choice(self, replica: Replica, end_offset: int) -> bool:
+        return self._context.limit_to_difference(replica, end_offset) < end_offset
 
     def _has_candidate(self, replica: Replica) -> bool:
         end_offset, failures = self._next_end_offset(replica), self.failures.get(replica)
@@ -200,6 +206,8 @@ class SegmentCopier:
         await verifier.run(LogVerifier(log).require_intact, segment, end_offset)
         if replica.log is not log or log.truncations != truncations or segment not in log.segments:
             return False  # The file may have changed while it was read.
+        if self._awaits_choice(replica, end_offset):
+            return False
         await self._finish(replace(remote, custom_metadata=custom_metadata))
         self.failures.pop(replica, None)
         counters.copy_bytes += remote.size

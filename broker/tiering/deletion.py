@@ -16,6 +16,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Iterable, Sequence
+from functools import partial
 from itertools import chain, islice
 from typing import Final
 
@@ -39,6 +40,7 @@ from storage.remote.errors import StoreError
 from storage.remote.expiration import LocalPart, expired_unreferenced, failed_copies, obsolete_segments, retained_start
 from storage.remote.partition_state import PartitionKey
 from storage.remote.segment_metadata import RemoteSegment, SegmentState, update_of
+from storage.retention import count_deletable
 
 logger = logging.getLogger(__name__)
 
@@ -123,7 +125,7 @@ class SegmentDeleter:
             # Recorded first, so that no reader is sent to missing objects, and another broker can finish.
             await self._write(unneeded, SegmentState.DELETE_STARTED)
             return await self._remove_objects(key) or len(unneeded) == EVENTS_PER_BATCH
-        except (ApiError, StoreError, StorageError) as error:
+        except (ApiError, StoreError, StorageError, OSError) as error:
             if self._error_throttle.is_due(key[0], self._context.clock.monotonic()):
                 logger.warning("Remote segments cannot be deleted now, which is tried again: %s", error)
             return False
@@ -135,7 +137,7 @@ class SegmentDeleter:
         now_ms, config = context.replicas.retention_clock.wall_ms(), log.config
         segments = self._metadata.segments_of(replica)
         retention = retained_start(segments, lineage_of(log), config, log.log_start_offset, _local_part(log), now_ms)
-        start_offset = await compute_in_slices(retention, context.clock)
+        start_offset = await self._expire_held(replica, await compute_in_slices(retention, context.clock), now_ms)
         discarded = list(expired_unreferenced(self._parts.unreferenced(replica), lineage_of(log), config, now_ms))
         if start_offset > log.log_start_offset or discarded:
             # A deposed leader might apply retention settings that have changed since.
@@ -156,6 +158,25 @@ class SegmentDeleter:
                 failed_copies(segments, lineage, log.log_start_offset, now_ms - self._failed_copy_delay_ms),
             )
         )
+
+    async def _expire_held(self, replica: Replica, start_offset: int, now_ms: int) -> int:
+        """Returns the log start offset after the topic's retention has passed the segments that wait for the choice of
+        a side. Other segments expire once they are copied."""
+        log, segments = replica.log, uncopied_segments(replica.log)
+        has_difference = self._context.replicas.has_difference(replica.topic_partition, replica.topic_id)
+        if not has_difference or start_offset < segments[0].base_offset:
+            return start_offset
+        count_expired = partial(
+            count_deletable,
+            segments,
+            log.config,
+            log_start_offset=start_offset,
+            high_watermark=log.last_stable_offset,
+            log_end_offset=log.log_end_offset,
+            now_ms=now_ms,
+            most=len(segments) - 1,
+        )
+        return max(start_offset, segments[await self._context.read_lane(log).run(count_expired)].base_offset)
 
     async def _abandoned(self, key: PartitionKey, replica: Replica | None) -> list[RemoteSegment]:
         """Returns segments of a topic that is deleted or no longer tiered.

@@ -78,12 +78,13 @@ class LocalRetention:
         self._set_failure(replica, failure)
         if checked_end <= log.local_start_offset:
             return False
-        deleted = await delete_log_segments(
-            self._context.replicas,
-            replica,
-            # Evaluated at the deletion. After a move or a truncation, the checks may be of other records.
-            lambda: checked_end if replica.log is log and log.truncations == truncations else 0,
-        )
+
+        def find_verified_end() -> int:
+            """Evaluated at the deletion. After a move or a truncation, the checks may be of other records."""
+            is_same = replica.log is log and log.truncations == truncations
+            return self._context.limit_to_difference(replica, checked_end) if is_same else 0
+
+        deleted = await delete_log_segments(self._context.replicas, replica, find_verified_end)
         return deleted > 0 and failure is None and checked_end < due_end
 
     async def _due_end(self, replica: Replica) -> int:
@@ -93,6 +94,7 @@ class LocalRetention:
             max(log.local_start_offset, log.log_start_offset), lineage_of(log), log.log_end_offset
         )
         now_ms = self._context.replicas.retention_clock.wall_ms()
+        copied_end = self._context.limit_to_difference(replica, copied_end)
         return await self._context.read_lane(log).run(log.local_retention_end, copied_end, now_ms)
 
     async def _check_copies(self, replica: Replica, due_end: int) -> tuple[int, _Failure | None]:

@@ -18,9 +18,11 @@ from broker.environment.time_slicing import TimeSlicer
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import MetadataImage
 from broker.metadata.publishers import LoaderManifest
+from broker.replication.remote_tier import ComparedCopies
 from broker.replication.replica import Replica
 from broker.tiering.abandoned_records import AbandonedRecords
 from broker.tiering.context import TieringContext, lineage_of
+from broker.tiering.copy_comparison import CopyComparison
 from broker.tiering.copying import SegmentCopier
 from broker.tiering.deletion import SegmentDeleter
 from broker.tiering.fetches import PendingFetches
@@ -91,6 +93,9 @@ class RemoteLogManager:
 
     async def remote_prefix(self, replica: Replica, leader_id: int, leader_epoch: int, log: Log) -> RemotePrefix | None:
         return await self._follower_starts.remote_prefix(replica, leader_id, leader_epoch, log)
+
+    async def compare_copies(self, replica: Replica, offset: int) -> ComparedCopies:
+        return await CopyComparison(self.context, self.metadata, self.storage, replica).run(offset)
 
     # Changes.
 
@@ -167,6 +172,8 @@ class RemoteLogManager:
                 self.copier.schedule(replica)
                 self._lost.suspect(replica, suspects)
                 self._abandoned.schedule(replica)
+                if context.replicas.has_difference(replica.topic_partition, replica.topic_id):
+                    self.deleter.schedule(key_of(replica))  # It may have no remote segment yet.
             await slicer.pause()
         for key in list(self.metadata.state.partitions):
             self.deleter.schedule(key)

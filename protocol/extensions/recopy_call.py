@@ -1,4 +1,5 @@
-"""The call of the private API with which `barnabas cluster keep-replica` makes a follower copy its log again.
+"""The call of the private API with which `barnabas cluster keep-replica` makes a follower copy its log again, and
+the leader save the records that tiered storage lacks.
 
 The command repeats the call to learn the progress. A copy belongs to one leader epoch, so an old or repeated call never
 copies from a leader that the operator has not chosen.
@@ -12,6 +13,9 @@ import msgspec
 
 from protocol.ids import Uuid
 
+OffsetRange = tuple[int, int]
+"""The first and the last offset."""
+
 
 class RecopyLog(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     topic_id: Uuid
@@ -21,7 +25,12 @@ class RecopyLog(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     leader_id: int
     leader_epoch: int
     starts: bool = False
-    """Whether to start a copy, unless one of this epoch runs or is done. Otherwise the call changes nothing."""
+    """Whether to start a copy, unless one of this epoch runs or is done."""
+    is_chosen: bool = False
+    """Tells any broker that this leader's records are kept. With `starts`, the leader compares its tiered copies."""
+    discards: bool = False
+    """Gives up the records for which the disk has no room: a follower's log, if a reassignment removes it in this
+    epoch, or those that the leader would save."""
 
 
 class RecopyState(StrEnum):
@@ -41,6 +50,12 @@ class RecopyReply(msgspec.Struct, frozen=True, kw_only=True):
     """The space for copies in that directory; None if it is unknown."""
     copied_bytes: int = 0
     stray_path: str | None = None
-    """The old log, once the copy is done."""
+    """A follower's old log, or the records that a leader has saved, once the copy is done."""
     is_tiered: bool = False
     has_backup: bool = False
+    stores_choices: bool = False
+    """False from release 0.6, which ignores `is_chosen` and `discards`."""
+    wrong_offsets: tuple[OffsetRange, ...] = ()
+    """Where tiered storage has other records than the leader."""
+    unchecked_offsets: tuple[OffsetRange, ...] = ()
+    """Where it may have, because one of the two could not be read."""

@@ -82,6 +82,8 @@ class PartitionBackup(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     """Ascending and disjoint. Always all that end after `start_offset`, also in a point that is not full."""
     needs_upload: bool = False
     """A restore has skipped damage, so the log differs from `ranges`. The next point must not build on them."""
+    chosen_epoch: int = -1
+    """If replicas had different records: the epoch of the leader that was chosen. `ranges` were uploaded since."""
 
     @property
     def key(self) -> PartitionKey:

@@ -12,7 +12,7 @@ from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.findings.generated import CLUSTER_ID
 from admin.diagnosis.snapshot import Snapshot
 from common.quantities import duration_text
-from protocol.extensions.backup_status import SHARED_DISK_KEY
+from protocol.extensions.backup_status import AWAITS_CHOSEN_RECORDS, SHARED_DISK_KEY
 
 URL: Final = "barnabas.backup.url"
 INTERVAL: Final = "barnabas.backup.interval.ms"
@@ -62,6 +62,12 @@ def _find_shared_disk(snapshot: Snapshot) -> Iterator[Finding]:
         )
 
 
+def _choose_remedy(status: BackupStatus) -> str:
+    if status.reason.startswith(AWAITS_CHOSEN_RECORDS):
+        return "wait for their upload. It needs a release after 0.6 on the broker with the lowest id"
+    return _REMEDIES.get(status.state, "check the brokers' logs")
+
+
 def find(snapshot: Snapshot) -> Iterator[Finding]:
     yield from _find_shared_disk(snapshot)
     # Nodes that were set up by hand may reach one store by different URLs.
@@ -101,5 +107,5 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
             kinds.find_kind(f"backup-{status.state}", like=kinds.BACKUP_FAILING),
             Severity.CRITICAL if is_late or status.state in ("fenced", "damaged") else Severity.WARNING,
             f"{age}, and its state is {status.state}{reason}",
-            _REMEDIES.get(status.state, "check the brokers' logs"),
+            _choose_remedy(status),
         )

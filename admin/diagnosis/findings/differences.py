@@ -48,4 +48,5 @@ def _describe_sides(snapshot: Snapshot, reports: Reports) -> Finding:
     if others:
         text += f". Replicas also differ in {some(others)}"
         remedy += f". Without {argument}, the commands apply to all these partitions"
+    text += ". Compaction and tiering wait for your choice, so such a log grows on the disks meanwhile"
     return Finding(kinds.SAFEGUARDS[Reason.REPLICAS_DIFFER], Severity.CRITICAL, text, remedy)

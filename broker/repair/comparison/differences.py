@@ -12,7 +12,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import closing, suppress
 from itertools import islice
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -21,7 +21,7 @@ from broker.repair.comparison.messages import CompareReplicas, Query, QueryKind,
 from broker.repair.comparison.responder import RANGE_BYTES, Responder
 from broker.repair.comparison.rules import Proof, is_difference, mark_removed, update_hashes
 from broker.repair.comparison.search import Search
-from broker.repair.history import Difference, HistoryFile
+from broker.repair.history import Choice, Difference, HistoryFile, merge_choices
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
 from protocol.ids import TopicPartition, Uuid
@@ -33,6 +33,13 @@ CHECKS_AT_ONCE: Final = 20
 """A check reads up to three batches on each replica."""
 SEARCH_BYTES: Final = 32 << 20
 """About this much is compared with each broker before the progress of the ending differences is stored."""
+REPORT_VALID_S: Final = 60.0
+"""The brokers that have a side repeat their report with each check."""
+
+
+class _Report(NamedTuple):
+    offset: int
+    until_s: float
 
 
 class Differences:
@@ -52,6 +59,9 @@ class Differences:
         self._own_id = manager.fetchers.settings.broker_id
         self._suspects: dict[Replica, int] = {}
         """The offsets at which another broker or a repair has seen a difference."""
+        self._reports: dict[Replica, _Report] = {}
+        """The differences between other replicas at offsets that this one has only in tiered storage. It has no side
+        there, but its later records are of one."""
         self._checked_epochs: dict[str, int] = {}
         """The partition epoch at each difference's last check."""
         self._searched_s: dict[str, float] = {}
@@ -73,14 +83,21 @@ class Differences:
         known = None if replica is None else self._find(replica)
         return None if known is None or known.is_ending else known.offset
 
-    def is_known_or_suspected(self, name: TopicPartition, topic_id: Uuid) -> bool:
-        known = self._stored.get(str(name))
-        is_known = known is not None and known.topic_id == topic_id
-        return is_known or self._manager.find_by_id(topic_id, name.partition) in self._suspects
+    def list_known_or_suspected(self, name: TopicPartition, topic_id: Uuid) -> list[int]:
+        """Returns the offsets at which a log differs or may differ, and those where its comparison continues."""
+        known, replica = self._stored.get(str(name)), self._manager.find_by_id(topic_id, name.partition)
+        offsets = [self._suspects[replica]] if replica in self._suspects else []
+        if replica in self._reports:
+            offsets.append(self._reports[replica].offset)
+        if known is not None and known.topic_id == topic_id:
+            offsets += [known.offset, *known.search_offsets.values()]
+        return offsets
 
     def suspect(self, replica: Replica, offset: int) -> None:
         if self._find_offset(replica) is None:
             self._suspects[replica] = offset
+            if replica.log.is_remote(offset):
+                self._reports[replica] = _Report(offset, self._manager.clock.monotonic() + REPORT_VALID_S)
 
     def mark_removed_records(self, queries: Sequence[Query], results: Sequence[Result]) -> list[Result]:
         """Completes this broker's results with what only its differences tell."""
@@ -100,6 +117,17 @@ class Differences:
                 self._begin_search(replica, known)
                 await self._save()
 
+    async def note_choice(self, choice: Choice) -> None:
+        async with self._lock:
+            self._add_choice(choice)
+            await self._save()
+
+    def _add_choice(self, choice: Choice) -> None:
+        history = self._history.content
+        choices = merge_choices([*history.choices, choice], self._manager.has_topic)
+        self._is_unsaved |= choices != history.choices
+        history.choices = choices
+
     async def add(self, proofs: Proofs) -> None:
         """Stores new differences, and asks the remaining replicas for their sides. A partition keeps the difference
         that it has, because that may be with a broker that is unreachable now."""
@@ -118,6 +146,8 @@ class Differences:
 
     async def check_some(self) -> None:
         """Checks some of the differences, and of the suspected ones. Call this periodically."""
+        now_s = self._manager.clock.monotonic()
+        self._reports = {replica: each for replica, each in self._reports.items() if now_s < each.until_s}
         if not (self._stored or self._suspects or self._is_unsaved):
             return
         async with self._lock:
@@ -180,6 +210,8 @@ class Differences:
             if is_difference(hashes, self._own_id):
                 self._set(replace(known, hashes=hashes))
             elif known.hashes:
+                if hashes:  # A reassignment or a new disk chooses a side too.
+                    self._add_choice(Choice(known.topic_id, known.partition, registration.leader_epoch))
                 self._begin_search(replica, known)
 
     async def _read_records(self, due: Mapping[Replica, Difference]) -> dict[Replica, dict[int, Result]]:

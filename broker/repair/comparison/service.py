@@ -60,10 +60,13 @@ class ComparisonService:
                 self.differences.suspect(replica, query.start_offset)
         return to_msgpack(self.differences.mark_removed_records(call.queries, await self.responder.respond(call)))
 
-    def has_difference(self, name: TopicPartition, topic_id: Uuid) -> bool:
-        """Whether this broker's log may have records that another replica lacks, so that it has to stay as it is."""
+    def find_difference(self, name: TopicPartition, topic_id: Uuid) -> int | None:
+        """Returns the offset from which on this broker's log may have records that another replica lacks."""
         replica = self._manager.find_by_id(topic_id, name.partition)
-        return replica in self._repairs.differences or self.differences.is_known_or_suspected(name, topic_id)
+        offsets = self.differences.list_known_or_suspected(name, topic_id)
+        if replica in self._repairs.differences:
+            offsets.append(self._repairs.differences[replica])
+        return min(offsets, default=None)
 
     def begin_pass(self, pace: Pace, requested_rate: int | None) -> PassComparison:
         self.responder.forget_deleted_logs()

@@ -15,8 +15,8 @@ from storage.directory import LogDirectories
 
 KEPT_FOLDERS_CHECK_S: Final = 10.0
 _STRAY: Final = (
-    "this log was set aside, because it is no replica of this broker or another copy has replaced it; "
-    "it is neither served nor deleted"
+    "this log was set aside, because it is no replica of this broker, another copy has replaced it, or tiered storage "
+    "has other records; it is neither served nor deleted"
 )
 _LEFTOVER: Final = "an earlier copy had left this segment in the log's folder; it is neither served nor deleted"
 

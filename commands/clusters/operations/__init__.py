@@ -72,6 +72,9 @@ def _add_differences(actions: Actions) -> None:
         "-n", "--num", type=int, default=1, metavar="N", help="how many records of each side to print (default: 1)"
     )
     keep.add_argument("--dry-run", action="store_true", help="only check, and show the replicas that would be copied")
+    keep.add_argument(
+        "--discard", action="store_true", help="where a disk has no room to set records aside, delete them instead"
+    )
 
 
 def _add_can_stop(actions: Actions) -> None:

@@ -1,7 +1,7 @@
 """`barnabas cluster keep-replica`: keeps one side of replicas that differ, and lets the others copy it.
 
-`admin/replica_sides.py` plans each partition from the brokers' reports, so a repeated command continues. The brokers
-make the copies (`broker/repair/recopy.py`).
+`admin/replica_sides.py` plans each partition from the brokers' reports, so a repeated command continues.
+`replica_copies.py` carries the plans out.
 """
 
 from __future__ import annotations
@@ -12,14 +12,11 @@ import time
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
-from typing import Final, NamedTuple
-
-from msgspec.structs import replace
+from typing import Final
 
 from admin.replica_sides import (
     ENDING_ADVICE,
     CannotKeepError,
-    KeepPlan,
     describe_brokers,
     describe_ending,
     describe_other_holders,
@@ -30,16 +27,21 @@ from admin.replica_sides import (
 from client.advice import command
 from client.client import Client
 from client.cluster import check_cluster_permission
-from client.elections import elect_leaders
-from client.errors import ClientError, UnreachableError
+from client.errors import ClientError
 from client.name_matching import unknown_name_error
-from client.reassignments import reassign, reassignments
+from client.reassignments import reassignments
 from client.replica_differences import ReportedDifferences, call_recopy, describe_differences
-from client.topics import Partition, describe_topics
 from commands.clusters.arguments import client_of, output_format
 from commands.clusters.attempts import Attempts
 from commands.clusters.operations.differences import select_ending, select_reports
-from commands.terminal.progress import is_watched, progress
+from commands.clusters.operations.replica_copies import (
+    LINE_INTERVAL_S,
+    RETRY_S,
+    PartitionWork,
+    build_call,
+    describe_partition,
+    keep_side,
+)
 from commands.terminal.questions import confirm, describe_names
 from commands.terminal.rows import Column, Row, note, show
 from common.escaping import escape
@@ -47,14 +49,11 @@ from common.exits import FAILED
 from common.quantities import size_text
 from protocol.acls import Operation
 from protocol.apis import PRIVATE_CLIENT_ID
-from protocol.extensions.recopy_call import RecopyLog, RecopyReply, RecopyState
+from protocol.extensions.recopy_call import RecopyReply, RecopyState
 from protocol.extensions.replica_differences import ReplicaDifference
-from protocol.ids import TopicPartition, Uuid, uuid_to_string
+from protocol.ids import TopicPartition, uuid_to_string
 
-POLL_S: Final = 0.2
-LINE_INTERVAL_S: Final = 10.0
-COPY_ATTEMPTS: Final = 3
-RETRY_S: Final = 1.0
+RECHECK_S: Final = 12.0
 _PLAN_COLUMNS: Final = (
     Column("topic"),
     Column("partition", is_number=True),
@@ -65,27 +64,6 @@ _PLAN_COLUMNS: Final = (
     Column("result"),
 )
 _COLUMNS: Final = (*_PLAN_COLUMNS, Column("stray_path", "old log"))
-
-
-class _Work(NamedTuple):
-    name: TopicPartition
-    topic_id: Uuid
-    before: Partition
-    plan: KeepPlan
-    source: RecopyReply
-
-    def build_row(self, broker: int, result: str, stray_path: str | None = None) -> Row:
-        return {
-            "topic": self.name.topic,
-            "partition": self.name.partition,
-            "offset": self.plan.offset,
-            "broker": broker,
-            "source": self.plan.source,
-            "moves_leader": self.before.leader != self.plan.source,
-            "size_bytes": self.source.size_bytes,
-            "result": result,
-            "stray_path": stray_path,
-        }
 
 
 def run(options: argparse.Namespace) -> int:
@@ -108,7 +86,7 @@ def run(options: argparse.Namespace) -> int:
             if not attempts.code:
                 note("No difference is known, so nothing is copied.", form)
             return FAILED if reported.silent else attempts.code
-        planner = _Planner(client, reported, options.broker)
+        planner = _Planner(client, reported, options.broker, discards=options.discard)
         works = []
         for name, of_partition in reports.items():
             try:
@@ -119,17 +97,19 @@ def run(options: argparse.Namespace) -> int:
             return attempts.code
         if options.dry_run:
             show((work.build_row(each, "planned") for work in works for each in work.plan.copied), _PLAN_COLUMNS, form)
-        for line in _describe_holders(works):
+        for line in (*_describe_holders(works), *_describe_deletions(works)):
             print(escape(line), file=sys.stderr)
         if options.dry_run:
             return attempts.code
         which = describe_names([str(each.name) for each in works], "partition")
-        confirm(f"Keep the records of broker {options.broker} in {which}, and set the other logs aside?", options.yes)
+        deletion = ", or delete records for which a disk has no room" if options.discard else ""
+        question = f"Keep the records of broker {options.broker} in {which}, and set the other logs aside{deletion}?"
+        confirm(question, options.yes)
         rows: list[Row] = []
         finished = {}
         for work in works:
             try:
-                for row in _keep(client, work):
+                for row in keep_side(client, work):
                     rows.append(row)
                 finished[work.name] = work.plan.offset
             except ClientError as error:
@@ -140,7 +120,8 @@ def run(options: argparse.Namespace) -> int:
 
 
 class _Planner:
-    def __init__(self, client: Client, reported: ReportedDifferences, chosen: int) -> None:
+    def __init__(self, client: Client, reported: ReportedDifferences, chosen: int, *, discards: bool) -> None:
+        self._discards = discards
         self._client = client
         self._reported = reported
         self._chosen = chosen
@@ -148,9 +129,9 @@ class _Planner:
         self._needed = Counter[tuple[int, str]]()
         """The bytes that the planned copies take in each log directory, since the old logs stay."""
 
-    def plan(self, name: TopicPartition, reports: Sequence[ReplicaDifference]) -> _Work:
+    def plan(self, name: TopicPartition, reports: Sequence[ReplicaDifference]) -> PartitionWork:
         """Changes nothing. Raises CannotKeepError."""
-        topic_id, partition = _describe_partition(self._client, name)
+        topic_id, partition = describe_partition(self._client, name)
         if any(each.topic_id != uuid_to_string(topic_id) for each in reports):
             raise CannotKeepError("the difference is of a deleted topic with this name, and ends by itself")
         if name in self._moving:
@@ -158,132 +139,77 @@ class _Planner:
         plan = plan_keep(reports, partition, self._chosen, self._reported.responding)
         if older := [each for each in (plan.source, *plan.copied) if each in self._reported.older]:
             raise CannotKeepError(f"upgrade {describe_brokers(older)} first (Apache Kafka or an older release)")
-        call = _build_call(topic_id, partition, plan.offset)
-        replies = {each: call_recopy(self._client, each, call) for each in (plan.source, *plan.copied)}
+        call = build_call(topic_id, partition, plan.offset)
+        brokers = [each for each in self._reported.responding if each not in self._reported.older]
+        replies = {each: call_recopy(self._client, each, call) for each in brokers}
         source = replies[plan.source]
         needed = Counter[tuple[int, str]]()
-        for broker, reply in replies.items():
+        discarded = []
+        for broker in (plan.source, *plan.copied):
+            reply = replies[broker]
             if reply.state == RecopyState.IDLE and reply.problem is not None:
                 raise CannotKeepError(f"broker {broker} is not ready: {reply.problem}")
             if broker != plan.source and reply.state != RecopyState.DONE:
                 place = broker, reply.log_dir
-                needed[place] = max(source.size_bytes, reply.size_bytes) - reply.copied_bytes
-                _check_space(broker, reply, self._needed[place] + needed[place])
+                size = max(source.size_bytes, reply.size_bytes) - reply.copied_bytes
+                if self._must_discard(broker, reply, self._needed[place] + size):
+                    discarded.append(broker)
+                else:
+                    needed[place] = size
         self._needed += needed
-        return _Work(name, topic_id, partition, plan, source)
+        stores_choices = {broker: reply.stores_choices for broker, reply in replies.items()}
+        return PartitionWork(name, topic_id, partition, plan, source, stores_choices, self._discards, discarded)
 
-
-def _check_space(broker: int, reply: RecopyReply, size: int) -> None:
-    if reply.usable_bytes is not None and size > reply.usable_bytes:
+    def _must_discard(self, broker: int, reply: RecopyReply, size: int) -> bool:
+        """Whether the broker lacks room for copies of this size. Raises CannotKeepError unless it may discard."""
+        if reply.usable_bytes is None or size <= reply.usable_bytes:
+            return False
+        if self._discards and reply.stores_choices:
+            return True
         raise CannotKeepError(
             f"broker {broker} needs {size_text(size)} in {reply.log_dir} for copies beside its old logs, and has "
-            f"{size_text(max(reply.usable_bytes, 0))} above its reserve. Free some space, or enlarge the disk"
+            f"{size_text(max(reply.usable_bytes, 0))} above its reserve. Free some space, or "
+            f"{'' if reply.stores_choices else 'upgrade it and '}let --discard delete its old log"
         )
 
 
-def _describe_holders(works: Sequence[_Work]) -> list[str]:
+def _describe_deletions(works: Sequence[PartitionWork]) -> Iterator[str]:
+    for work in works:
+        if work.discarded:
+            yield (
+                f"{work.name}: The old log of {describe_brokers(work.discarded)} is deleted for lack of room. The "
+                "partition has fewer replicas until a reassignment has copied it again."
+            )
+
+
+def _describe_holders(works: Sequence[PartitionWork]) -> list[str]:
     lines = (
         line
         for each in works
         for line in describe_other_holders(
-            each.name.topic, is_tiered=each.source.is_tiered, has_backup=each.source.has_backup
+            each.name.topic,
+            is_tiered=each.source.is_tiered,
+            has_backup=each.source.has_backup,
+            stores_choices=all(each.stores_choices.values()),
         )
     )
     return list(dict.fromkeys(lines))
 
 
-def _describe_partition(client: Client, name: TopicPartition) -> tuple[Uuid, Partition]:
-    [topic] = describe_topics(client, [name.topic])
-    for each in topic.partitions:
-        if each.number == name.partition:
-            return topic.id, each
-    raise CannotKeepError("it no longer exists")
-
-
-def _build_call(topic_id: Uuid, partition: Partition, offset: int) -> RecopyLog:
-    return RecopyLog(
-        topic_id=topic_id,
-        partition=partition.number,
-        offset=offset,
-        leader_id=-1 if partition.leader is None else partition.leader,
-        leader_epoch=partition.leader_epoch,
-    )
-
-
-def _keep(client: Client, work: _Work) -> Iterator[Row]:
-    """After a failure, the source stays the preferred leader, so that consumers read the chosen records."""
-    is_reordered = work.plan.order != work.before.replicas
-    if is_reordered:
-        _reorder(client, work.name, work.plan.order)
-    for broker in work.plan.copied:
-        yield work.build_row(broker, "copied", _copy(client, work, broker).stray_path)
-    if is_reordered:
-        _reorder(client, work.name, work.before.replicas)
-
-
-def _reorder(client: Client, name: TopicPartition, order: Sequence[int]) -> None:
-    if name in reassignments(client) or set(_describe_partition(client, name)[1].replicas) != set(order):
-        raise CannotKeepError("it has been reassigned meanwhile")
-    for error in reassign(client, {name: order}, keeps_replication_factor=True).values():
-        raise error
-
-
-def _elect_source(client: Client, work: _Work) -> Partition:
-    def attempt() -> Partition:
-        _, partition = _describe_partition(client, work.name)
-        if partition.leader == work.plan.source:
-            return partition
-        _, refused = elect_leaders(client, [work.name])
-        for error in refused.values():
-            raise CannotKeepError(f"broker {work.plan.source} cannot lead: {error}")
-        time.sleep(POLL_S)
-        _, partition = _describe_partition(client, work.name)
-        if partition.leader != work.plan.source:
-            raise UnreachableError(f"Broker {work.plan.source} does not lead {work.name} yet")
-        return partition
-
-    return client.retry(attempt)
-
-
-def _copy(client: Client, work: _Work, broker: int) -> RecopyReply:
-    """Tries again after an election or a restart, each of which ends a copy."""
-    for attempt in range(COPY_ATTEMPTS):
-        time.sleep(RETRY_S * attempt)
-        call = _build_call(work.topic_id, _elect_source(client, work), work.plan.offset)
-        reply = _follow_copy(client, work, broker, call)
-        if reply.state == RecopyState.DONE:
-            return reply
-    raise CannotKeepError(f"broker {broker} keeps its old log: {reply.problem or 'it has restarted'}")
-
-
-def _follow_copy(client: Client, work: _Work, broker: int, call: RecopyLog) -> RecopyReply:
-    total = work.source.size_bytes
-    line_due_s = time.monotonic() + LINE_INTERVAL_S
-    reply = call_recopy(client, broker, replace(call, starts=True))
-    with progress(f"copying {work.name} to broker {broker}", total) as advance:
-        while reply.state == RecopyState.COPYING:
-            time.sleep(POLL_S)
-            reply = call_recopy(client, broker, call)
-            advance(reply.copied_bytes)
-            if not is_watched() and time.monotonic() >= line_due_s:
-                line_due_s += LINE_INTERVAL_S
-                done = f"{size_text(reply.copied_bytes)} of {size_text(total)}"
-                print(f"Broker {broker} has copied {done} of {work.name}.", file=sys.stderr)
-    return reply
-
-
 def _wait_until_equal(client: Client, resolved: Mapping[TopicPartition, int], attempts: Attempts) -> None:
     """Waits for as long as the brokers' comparison makes progress, and fails the partitions that are not equal then.
-    `resolved` has the offsets whose reports may be outdated. A difference after such an offset is a new one."""
+    `resolved` has the offsets whose reports may be outdated. A report of a later offset can be outdated too, so it
+    counts as a new difference once its broker has had the time to check it again."""
     rows: list[ReplicaDifference] = []
-    until_s, line_due_s = 0.0, time.monotonic() + LINE_INTERVAL_S
+    changed_s, line_due_s = 0.0, time.monotonic() + LINE_INTERVAL_S
     while resolved:
         reported = describe_differences(client).rows
         before, rows = rows, [each for each in reported if TopicPartition(each.topic, each.partition) in resolved]
         if set(rows) - set(before):
-            until_s = time.monotonic() + client.api_timeout_s
+            changed_s = time.monotonic()
         differing = {name for name, found in group_reports(rows).items() if found[-1].offset > resolved[name]}
-        if all((each.topic, each.partition) in differing for each in rows) or time.monotonic() >= until_s:
+        are_new = all((each.topic, each.partition) in differing for each in rows)
+        if not rows or time.monotonic() - changed_s >= (RECHECK_S if are_new else client.api_timeout_s):
             break
         if time.monotonic() >= line_due_s:
             line_due_s += LINE_INTERVAL_S

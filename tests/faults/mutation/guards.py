@@ -55,6 +55,36 @@ GUARDS = [
             *_of("admin.replica_sides", "plan_keep"),
         ],
     ),
+    (
+        ["broker/repair/test_difference_guards.py"],
+        [
+            *_of("broker.repair.comparison.differences", "Differences.list_known_or_suspected"),
+            *_of("broker.repair.comparison.service", "ComparisonService.find_difference"),
+            *_of("broker.repair.log_repair", "LogRepair._check_no_difference_before"),
+            *_of("broker.replication.publisher", "ReplicaPublisher._is_side_of_difference"),
+            *_of("broker.tiering.copy_comparison", "find_readable_end"),
+            *_of("broker.tiering.context", "TieringContext.limit_to_difference"),
+        ],
+    ),
+    (
+        ["broker/repair/test_chosen_side.py", "commands/clusters/test_keep_replica.py"],
+        [
+            *_of("broker.tiering.copying", "SegmentCopier._awaits_choice"),
+            *_of("broker.tiering.deletion", "SegmentDeleter._expire_held"),
+            *_of("commands.clusters.operations.keep_replica", "_Planner._must_discard"),
+        ],
+    ),
+    (
+        ["storage/damage/test_kept_records.py"],
+        _of("storage.damage.kept_records", "merge_ranges", "find_other_records", "save_as_stray", "_check_space"),
+    ),
+    (
+        ["broker/backup/test_choices.py"],
+        [
+            *_of("broker.backup.choices", "list_backed_up", "describe_pending"),
+            *_of("broker.backup.draft", "Draft.apply_choices"),
+        ],
+    ),
     (["storage/test_stale_swaps.py", "storage/test_recovery.py"], _of("storage.leftovers", "_is_short")),
     (
         ["broker/metadata/test_damage_rules.py"],
@@ -242,6 +272,7 @@ _SHORTCUT = "It only saves work: the result is the same."
 _CHECKED_AGAIN = "The function that it calls checks the same."
 
 UNOBSERVABLE = {
+    "find_other_records: (batch.base_offset, batch.crc) not in equal -> True": _SHORTCUT,
     "check_same_records: other.base_offset < local.next_offset -> True": _SHORTCUT,
     "check_same_records: local.base_offset < other.next_offset -> True": _SHORTCUT,
     "check_same_records: overlaps -> True": _SHORTCUT,

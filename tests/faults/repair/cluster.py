@@ -4,6 +4,10 @@ import asyncio
 import inspect
 
 from protocol.errors import ErrorCode
+from protocol.messages.alter_partition_reassignments import (
+    AlterPartitionReassignmentsRequest,
+    AlterPartitionReassignmentsResponse,
+)
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.messages.produce import ProduceRequest, ProduceResponse
 from protocol.records.batch import iter_batches
@@ -31,8 +35,8 @@ SETTINGS = {
 class RepairCluster(PowerCluster):
     """Node 1 is the preferred leader of `events`."""
 
-    def __init__(self, size=3, settings=None):
-        super().__init__(size, SETTINGS | (settings or {}))
+    def __init__(self, size=3, settings=None, *, seed=0):
+        super().__init__(size, SETTINGS | (settings or {}), seed=seed)
 
     async def set(self, settings, topic=TOPIC):
         await self.configure(TOPIC_RESOURCE, topic, {"internal.segment.bytes": 2048, **settings})
@@ -62,6 +66,12 @@ class RepairCluster(PowerCluster):
         response = await self.ask(request, 12, FetchResponse, self.partition(TOPIC).leader)
         data = response.responses[0].partitions[0]
         return data.error_code, [each.base_offset for each in iter_batches(data.records or b"")]
+
+    async def reassign(self, replicas):
+        cls = AlterPartitionReassignmentsRequest
+        topic = cls.ReassignableTopic(name=TOPIC, partitions=[cls.ReassignablePartition(replicas=replicas)])
+        await self.ask(cls(timeout_ms=5000, topics=[topic]), 0, AlterPartitionReassignmentsResponse)
+        await self.until(lambda: list(self.partition(TOPIC).replicas) == replicas)
 
     def log(self, node, topic=TOPIC):
         return self.nodes[node].node.broker.replicas.find(topic, 0).log
@@ -145,12 +155,12 @@ class Folder:
             self.disk.tamper(path, None)
 
 
-def on_cluster(size=3, settings=None):
+def on_cluster(size=3, settings=None, cluster_type=RepairCluster):
     """Runs an async test on a new cluster, which it gets as its first argument."""
 
     def decorate(test):
         def run(**arguments):
-            cluster = RepairCluster(size, settings)
+            cluster = cluster_type(size, settings)
             cluster.run(lambda: test(cluster, **arguments))
 
         run.__signature__ = inspect.Signature(list(inspect.signature(test).parameters.values())[1:])

@@ -78,6 +78,22 @@ async def test_a_repair_does_not_undo_compaction(cluster, uncompacted):
     assert cluster.folder(1).table() == expected and len(expected) == 17
 
 
+@on_cluster()
+async def test_a_repair_that_removes_intact_records_waits_while_the_replicas_differ(cluster):
+    cluster.nodes[1].reconfigure({"log.cleaner.enable": "false"})
+    await cluster.damage("stopped", lambda: None)
+    await cluster.set(COMPACTED)
+    await overwrite(cluster)
+    folder = cluster.folder(1)
+    first = folder.disk.read_bytes(folder.files()[0])
+    with patch("broker.repair.comparison.service.ComparisonService.find_difference", return_value=1):
+        await cluster.damage("stopped", lambda: folder.delete(1))
+        await asyncio.sleep(10)
+        assert cluster.log(1).needs_repair and folder.content().startswith(first)
+    await cluster.until(lambda: not cluster.log(1).needs_repair)
+    assert not folder.content().startswith(first)
+
+
 @on_cluster(1)
 async def test_nothing_is_compacted_across_a_hole(cluster):
     await cluster.set({})

@@ -13,10 +13,6 @@ from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackup
 from protocol.extensions.recopy_call import RecopyLog, RecopyReply
 from protocol.extensions.safeguards import Reason
 from protocol.ids import uuid_to_string
-from protocol.messages.alter_partition_reassignments import (
-    AlterPartitionReassignmentsRequest,
-    AlterPartitionReassignmentsResponse,
-)
 from protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
 from tests.faults.repair.cluster import VALUES, Folder, on_cluster
 from tests.faults.repair.other_records import change_value
@@ -63,13 +59,6 @@ async def copy_from_leader(cluster, node, offset):
             return
         await asyncio.sleep(0.2)
     raise AssertionError("the copy does not end")
-
-
-async def reassign(cluster, replicas):
-    cls = AlterPartitionReassignmentsRequest
-    topic = cls.ReassignableTopic(name=TOPIC, partitions=[cls.ReassignablePartition(replicas=replicas)])
-    await cluster.ask(cls(timeout_ms=5000, topics=[topic]), 0, AlterPartitionReassignmentsResponse)
-    await cluster.until(lambda: list(cluster.partition(TOPIC).replicas) == replicas)
 
 
 async def fill_with_keys(cluster):
@@ -228,7 +217,7 @@ async def test_a_replica_with_a_difference_is_set_aside_when_it_is_moved_away(cl
     content = cluster.folder(3).content()
     if is_stopped:
         await cluster.stop(cluster.nodes[3])
-    await reassign(cluster, [1, 2])
+    await cluster.reassign([1, 2])
     if is_stopped:
         await cluster.boot(3)
     await cluster.until(lambda: differences(cluster) == [None] * 3)
@@ -236,7 +225,7 @@ async def test_a_replica_with_a_difference_is_set_aside_when_it_is_moved_away(cl
     assert Folder(cluster.nodes[3].disk, f"/data/{stray}").content() == content
     assert cluster.safeguards(3) == {Reason.STRAY_LOG}
     await asyncio.sleep(SURVEY_INTERVAL_S)  # Broker 2 has yet to check the last report of broker 1.
-    await reassign(cluster, [1])
+    await cluster.reassign([1])
     await asyncio.sleep(2)
     assert not list_strays(cluster, 2)
 

@@ -133,3 +133,8 @@ def test_either_side_can_be_kept_while_a_producer_writes(nodes, tmp_path):
         wait_until(lambda folder=folder: len({read_log(node, folder) for node in members}) == 1)
     first.run("cluster", "scrub")
     assert find_remedies(first) == ("", [])
+
+    wait_until(lambda: first.run("backup", "status", code=None).returncode == 0)
+    first.run("restore", (tmp_path / "backup").as_uri(), "--read-only", "--brokers", 1, "--data", tmp_path / "copy")
+    for folder, kept in (("orders-0", b"<right>"), ("payments-0", b"<other>")):
+        assert any(kept in each.read_bytes() for each in tmp_path.glob(f"copy/{folder}/*.log"))

@@ -60,10 +60,13 @@ def test_refusals(reports, chosen, changes, words):
 
 def test_the_owner_learns_what_else_may_have_the_other_records():
     def describe(topic, **facts):
-        return " ".join(describe_other_holders(topic, **{"is_tiered": False, "has_backup": False} | facts))
+        return " ".join(
+            describe_other_holders(topic, **{"is_tiered": False, "has_backup": False, "stores_choices": True} | facts)
+        )
 
     assert "Consumers" in describe("orders") and "backup" not in describe("orders")
-    assert "tiered storage" in describe("orders", is_tiered=True) and "URL" in describe("orders", has_backup=True)
+    assert "tiered storage" in describe("orders", is_tiered=True) and "URL" not in describe("orders", has_backup=True)
+    assert "URL" in describe("orders", has_backup=True, stores_choices=False)
     assert "Restart each schema registry" in describe("_schemas") and "by itself" in describe("__consumer_offsets")
 
 
@@ -77,7 +80,7 @@ def test_one_finding_names_the_first_offset_and_offers_every_side():
     assert (found.kind, found.severity) == ("replicas-differ", Severity.CRITICAL)
     assert found.text == (
         "orders-0 has different records at offset 4: one on brokers 1 and 2, another on broker 3. Replicas also differ "
-        "in payments-0"
+        "in payments-0. Compaction and tiering wait for your choice, so such a log grows on the disks meanwhile"
     )
     commands = re.findall(r"`barnabas cluster (.*?) -b ", found.remedy)
     assert commands == ["differences orders:0", "keep-replica 1 orders:0", "keep-replica 3 orders:0"]

@@ -11,7 +11,7 @@ from protocol.extensions.files import REMOVED_TOMBSTONES
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.records.record import Record
 from storage.failures import DiskFullError
-from tests.faults.repair.cluster import VALUES, on_cluster
+from tests.faults.repair.cluster import VALUES, Folder, on_cluster
 from tests.faults.repair.test_compaction import COMPACTED, overwrite
 from tests.faults.simulation.clients import TOPIC
 from tests.faults.simulation.power_cluster import LEDGER
@@ -75,6 +75,17 @@ async def test_a_deleted_key_stays_deleted(cluster, caplog):
     await cluster.scrub()
     assert cluster.folder(3).table() == TABLE and cluster.folder(3).files("notes.txt")
     assert not cluster.safeguards(3) and caplog.text.count(COPIES) == 1
+
+
+@pytest.mark.extended
+@on_cluster()
+async def test_an_outdated_log_that_is_a_side_of_a_difference_is_set_aside(cluster):
+    saved = await delete_key(cluster)
+    with patch("broker.repair.comparison.service.ComparisonService.find_difference", return_value=1):
+        await go_back(cluster, saved)
+        await cluster.until_healthy()
+    [stray] = [each for each in folders(cluster) if each.endswith("-stray")]
+    assert cluster.folder(3).table() == TABLE and b"erased" in Folder(cluster.nodes[3].disk, f"/data/{stray}").table()
 
 
 @pytest.mark.extended

@@ -22,13 +22,13 @@ def report(offset=5, compared_offset=None):
     return ReplicaDifference(topic="orders", partition=0, offset=offset, **fields)
 
 
-def new_planner(monkeypatch, older=(), moving=(), usable_bytes=1000):
+def new_planner(monkeypatch, older=(), moving=(), usable_bytes=1000, discards=False, stores_choices=True):
     partition = Partition(0, leader=1, replicas=[1, 2, 3], isr=[1, 2, 3])
-    reply = RecopyReply(log_dir="/data", size_bytes=600, usable_bytes=usable_bytes)
+    reply = RecopyReply(log_dir="/data", size_bytes=600, usable_bytes=usable_bytes, stores_choices=stores_choices)
     monkeypatch.setattr(keep_replica, "reassignments", lambda client: moving)
-    monkeypatch.setattr(keep_replica, "_describe_partition", lambda client, name: (TOPIC_ID, partition))
+    monkeypatch.setattr(keep_replica, "describe_partition", lambda client, name: (TOPIC_ID, partition))
     monkeypatch.setattr(keep_replica, "call_recopy", lambda client, broker, call: reply)
-    return keep_replica._Planner(None, ReportedDifferences([], [1, 2, 3], [], list(older)), 1)
+    return keep_replica._Planner(None, ReportedDifferences([], [1, 2, 3], [], list(older)), 1, discards=discards)
 
 
 @pytest.mark.parametrize(
@@ -38,11 +38,19 @@ def new_planner(monkeypatch, older=(), moving=(), usable_bytes=1000):
         ({"older": [1]}, "upgrade broker 1 first"),
         ({"moving": [NAME]}, "it is being reassigned"),
         ({"usable_bytes": 599}, "broker 3 needs 600 bytes in /data"),
+        ({"usable_bytes": 599}, "or let --discard delete"),
+        ({"usable_bytes": 599, "discards": True, "stores_choices": False}, "upgrade it and"),
     ],
 )
 def test_refusals(monkeypatch, facts, words):
     with pytest.raises(CannotKeepError, match=words):
         new_planner(monkeypatch, **facts).plan(NAME, [report()])
+
+
+@pytest.mark.parametrize(("usable_bytes", "discarded"), [(599, [3]), (600, []), (None, [])])
+def test_only_a_log_without_room_is_discarded(monkeypatch, usable_bytes, discarded):
+    planner = new_planner(monkeypatch, usable_bytes=usable_bytes, discards=True)
+    assert planner.plan(NAME, [report()]).discarded == discarded
 
 
 def test_the_copies_of_all_partitions_must_fit_together(monkeypatch):
@@ -67,6 +75,6 @@ def test_it_waits_while_the_rest_of_the_log_is_compared(monkeypatch, capsys, las
     monkeypatch.setattr(keep_replica, "time", clock)
     monkeypatch.setattr(keep_replica, "describe_differences", lambda client: SimpleNamespace(rows=next(polls, last)))
     attempts = Attempts()
-    keep_replica._wait_until_equal(SimpleNamespace(api_timeout_s=10), {NAME: 5}, attempts)
+    keep_replica._wait_until_equal(SimpleNamespace(api_timeout_s=60), {NAME: 5}, attempts)
     assert attempts.code == code and words in capsys.readouterr().err
-    assert (clock.now > 90) == (last == [report(compared_offset=90)])  # Only a stuck comparison is worth the timeout.
+    assert (clock.now > 99) == (last == [report(compared_offset=90)])  # Only a stuck comparison is worth the timeout.

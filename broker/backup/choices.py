@@ -1,0 +1,49 @@
+"""Tells whether the backup has the side that was chosen after replicas had different records. Pure.
+
+Two sides can have the same leader epochs, so the comparison in planning.py does not tell them apart. Instead, brokers
+store the epoch of the chosen leader, and report it with each cut. A partition whose backup has a lower `chosen_epoch`
+is uploaded again, by that leader or a later one. If a rejected replica leads once more before it is replaced, the
+choice is repeated in a later epoch.
+
+Each broker also compares its own choices with the coordinator's status. So it does not report "ok" before the
+coordinator has heard of them, or while that runs a release which ignores them.
+"""
+
+from __future__ import annotations
+
+from broker.metadata.image import TopicsImage
+from broker.repair.history import Choice, Choices
+from protocol.extensions.backup_status import AWAITS_CHOSEN_RECORDS
+from storage.backup.state import BackupState
+
+
+def list_backed_up(choices: Choices, latest: BackupState | None) -> Choices:
+    """Returns the choice whose records the point has, for each of these partitions."""
+    known = {} if latest is None else latest.partitions
+    return tuple(Choice(*each.key, known[each.key].chosen_epoch) for each in choices if each.key in known)
+
+
+def describe_pending(choices: Choices, backed_up: Choices, topics: TopicsImage) -> str:
+    """Returns an empty string if the backup has the records of all the choices."""
+    epochs = {each.key: each.leader_epoch for each in backed_up}
+    names = [
+        f"{topics.by_id[each.topic_id].name}-{each.partition}"
+        for each in choices
+        if epochs.get(each.key, -1) < each.leader_epoch and topics.partition(*each.key) is not None
+    ]
+    others = f" and {len(names) - 1} more" if len(names) > 1 else ""
+    return f"{AWAITS_CHOSEN_RECORDS} {names[0]}{others}" if names else ""
+
+
+class PendingChoices:
+    """Caches the last result of `describe_pending`, because tiering reads the backup's status for each partition."""
+
+    def __init__(self) -> None:
+        self._arguments: tuple[object, ...] = None, None, None
+        self._description = ""
+
+    def describe(self, choices: Choices, backed_up: Choices, topics: TopicsImage) -> str:
+        arguments = choices, backed_up, topics
+        if any(new is not old for new, old in zip(arguments, self._arguments, strict=True)):
+            self._arguments, self._description = arguments, describe_pending(*arguments)
+        return self._description

@@ -1,0 +1,236 @@
+"""Carries out the plan of `barnabas cluster keep-replica` for one partition.
+
+1. The source becomes the leader, and all brokers learn that choice, for the backup.
+2. The source saves its records that tiered storage lacks, because local retention resumes when the difference ends.
+3. The other replicas copy the log beside their old ones (`broker/repair/recopy.py`).
+4. Those without room for that are removed from the partition, and added again.
+"""
+
+from __future__ import annotations
+
+import sys
+import time
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from admin.replica_sides import (
+    CannotKeepError,
+    KeepPlan,
+    describe_brokers,
+    describe_tiered_records,
+    group_reports,
+)
+from client.advice import command
+from client.client import Client
+from client.elections import elect_leaders
+from client.errors import UnreachableError
+from client.reassignments import reassign, reassignments
+from client.replica_differences import call_recopy, describe_differences
+from client.topics import Partition, describe_topics
+from commands.terminal.progress import is_watched, progress
+from commands.terminal.rows import Row
+from common.escaping import escape
+from common.quantities import size_text
+from protocol.extensions.recopy_call import RecopyLog, RecopyReply, RecopyState
+from protocol.ids import TopicPartition, Uuid
+
+POLL_S: Final = 0.2
+LINE_INTERVAL_S: Final = 10.0
+COPY_ATTEMPTS: Final = 3
+RETRY_S: Final = 1.0
+
+
+class PartitionWork(NamedTuple):
+    name: TopicPartition
+    topic_id: Uuid
+    before: Partition
+    plan: KeepPlan
+    source: RecopyReply
+    stores_choices: dict[int, bool]
+    """For each running broker."""
+    may_discard: bool
+    discarded: list[int]
+    """Those of the copied brokers that have no room for two logs."""
+
+    def build_row(self, broker: int, result: str, stray_path: str | None = None) -> Row:
+        return {
+            "topic": self.name.topic,
+            "partition": self.name.partition,
+            "offset": self.plan.offset,
+            "broker": broker,
+            "source": self.plan.source,
+            "moves_leader": self.before.leader != self.plan.source,
+            "size_bytes": self.source.size_bytes,
+            "result": result,
+            "stray_path": stray_path,
+            "wrong_offsets": [list(each) for each in self.source.wrong_offsets],
+            "unchecked_offsets": [list(each) for each in self.source.unchecked_offsets],
+            "kept_path": self.source.stray_path,
+        }
+
+
+def describe_partition(client: Client, name: TopicPartition) -> tuple[Uuid, Partition]:
+    [topic] = describe_topics(client, [name.topic])
+    for each in topic.partitions:
+        if each.number == name.partition:
+            return topic.id, each
+    raise CannotKeepError("it no longer exists")
+
+
+def build_call(topic_id: Uuid, partition: Partition, offset: int) -> RecopyLog:
+    return RecopyLog(
+        topic_id=topic_id,
+        partition=partition.number,
+        offset=offset,
+        leader_id=-1 if partition.leader is None else partition.leader,
+        leader_epoch=partition.leader_epoch,
+    )
+
+
+def keep_side(client: Client, work: PartitionWork) -> Iterator[Row]:
+    """After a failure, the source stays the preferred leader, so that consumers read the chosen records."""
+    is_reordered = work.plan.order != work.before.replicas
+    if is_reordered:
+        _reorder(client, work.name, work.plan.order)
+    if work.source.is_tiered and work.source.stores_choices:
+        work = work._replace(source=_copy(client, work, work.plan.source))
+        for line in describe_tiered_records(work.name, work.plan.source, work.source):
+            print(escape(line), file=sys.stderr)
+    for broker in work.plan.copied:
+        if broker not in work.discarded:
+            yield work.build_row(broker, "copied", _copy(client, work, broker).stray_path)
+    if work.discarded:
+        _discard_logs(client, work)
+        yield from (work.build_row(each, "discarded") for each in work.discarded)
+    elif is_reordered:
+        _reorder(client, work.name, work.before.replicas)
+
+
+def _discard_logs(client: Client, work: PartitionWork) -> None:
+    """Removes all those replicas at once. One that stayed would hold up tiering, so a new copy might not fit."""
+    name, replicas = work.name, work.before.replicas
+    remaining = [each for each in work.plan.order if each not in work.discarded]
+
+    def is_in_sync() -> bool:
+        return set(remaining) <= set(describe_partition(client, name)[1].isr)
+
+    def are_deleted() -> bool:
+        # A broker that still knew its side would take the new log for the old one.
+        reported = describe_differences(client)
+        reports = group_reports(reported.rows).get(name, [])
+        holders = {each for report in reports for side in report.sides for each in side}.union(reported.silent)
+        return not any(each in holders or call_recopy(client, each, call).log_dir for each in work.discarded)
+
+    _wait_for(client, is_in_sync, f"the replicas of {describe_brokers(remaining)} are not all in sync")
+    call = _announce_choice(client, work)
+    _check_not_reassigned(client, name, replicas)
+    for broker in work.discarded:
+        call_recopy(client, broker, replace(call, discards=True))
+    restore = command(
+        "cluster",
+        "reassign",
+        "--brokers",
+        ",".join(map(str, work.stores_choices)),
+        "-r",
+        str(len(replicas)),
+        names=(name.topic,),
+    )
+    print(
+        escape(f"{name}: Removing {describe_brokers(work.discarded)}. If this command ends early, run `{restore}`."),
+        file=sys.stderr,
+    )
+    try:
+        _assign(client, name, remaining)
+        _wait_for(client, are_deleted, f"the old log of {describe_brokers(work.discarded)} is not deleted yet")
+    except BaseException:
+        _assign(client, name, work.plan.order)
+        raise
+    _assign(client, name, replicas)
+
+
+def _wait_for(client: Client, is_done: Callable[[], bool], problem: str) -> None:
+    until_s = time.monotonic() + client.api_timeout_s
+    while not is_done():
+        if time.monotonic() >= until_s:
+            raise CannotKeepError(problem)
+        time.sleep(RETRY_S)
+
+
+def _assign(client: Client, name: TopicPartition, replicas: Sequence[int]) -> None:
+    for error in reassign(client, {name: replicas}).values():
+        raise error
+
+
+def _check_not_reassigned(client: Client, name: TopicPartition, order: Sequence[int]) -> None:
+    if name in reassignments(client) or set(describe_partition(client, name)[1].replicas) != set(order):
+        raise CannotKeepError("it has been reassigned meanwhile")
+
+
+def _reorder(client: Client, name: TopicPartition, order: Sequence[int]) -> None:
+    _check_not_reassigned(client, name, order)
+    for error in reassign(client, {name: order}, keeps_replication_factor=True).values():
+        raise error
+
+
+def _elect_source(client: Client, work: PartitionWork) -> Partition:
+    def attempt() -> Partition:
+        _, partition = describe_partition(client, work.name)
+        if partition.leader == work.plan.source:
+            return partition
+        _, refused = elect_leaders(client, [work.name])
+        for error in refused.values():
+            raise CannotKeepError(f"broker {work.plan.source} cannot lead: {error}")
+        time.sleep(POLL_S)
+        _, partition = describe_partition(client, work.name)
+        if partition.leader != work.plan.source:
+            raise UnreachableError(f"Broker {work.plan.source} does not lead {work.name} yet")
+        return partition
+
+    return client.retry(attempt)
+
+
+def _announce_choice(client: Client, work: PartitionWork) -> RecopyLog:
+    """Lets the source lead, and returns the call for that epoch. Brokers without a replica learn the choice too, so
+    that none reports the backup as ok before it has the kept records."""
+    call = build_call(work.topic_id, _elect_source(client, work), work.plan.offset)
+    for broker in work.stores_choices:
+        call_recopy(client, broker, replace(call, is_chosen=True))
+    return call
+
+
+def _copy(client: Client, work: PartitionWork, broker: int) -> RecopyReply:
+    """Tries again after an election or a restart, each of which ends a copy."""
+    for attempt in range(COPY_ATTEMPTS):
+        time.sleep(RETRY_S * attempt)
+        call = _announce_choice(client, work)
+        if broker == work.plan.source:
+            call = replace(call, is_chosen=True, discards=work.may_discard)
+        reply = _follow_copy(client, work, broker, call)
+        if reply.state == RecopyState.DONE:
+            return reply
+    outcome = "cannot save the records that tiered storage lacks" if broker == work.plan.source else "keeps its old log"
+    raise CannotKeepError(f"broker {broker} {outcome}: {reply.problem or 'it has restarted'}")
+
+
+def _follow_copy(client: Client, work: PartitionWork, broker: int, call: RecopyLog) -> RecopyReply:
+    total = work.source.size_bytes
+    line_due_s = time.monotonic() + LINE_INTERVAL_S
+    reply = call_recopy(client, broker, replace(call, starts=True))
+    if broker == work.plan.source:
+        print(f"Broker {broker} compares {work.name} with tiered storage.", file=sys.stderr)
+        while reply.state == RecopyState.COPYING:
+            time.sleep(POLL_S)
+            reply = call_recopy(client, broker, call)
+        return reply
+    with progress(f"copying {work.name} to broker {broker}", total) as advance:
+        while reply.state == RecopyState.COPYING:
+            time.sleep(POLL_S)
+            reply = call_recopy(client, broker, call)
+            advance(reply.copied_bytes)
+            if not is_watched() and time.monotonic() >= line_due_s:
+                line_due_s += LINE_INTERVAL_S
+                done = f"{size_text(reply.copied_bytes)} of {size_text(total)}"
+                print(f"Broker {broker} has copied {done} of {work.name}.", file=sys.stderr)
+    return reply
