@@ -47,6 +47,8 @@ COUNTED: Final = {
     "clean_stops": "clean stops",
     "expired_objects": "expired objects",
     "planted_differences": "planted differences",
+    "named_offsets": "named offsets",
+    "discarded_logs": "discarded logs",
 }
 """The numeric fields of a line, and their names in `Result.counts`."""
 Line = dict[str, Any]

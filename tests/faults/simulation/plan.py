@@ -173,6 +173,9 @@ QUIET_PRODUCERS: Final = range(14_000_000, 15_000_000)
 """Producers of a compacted topic expire, and write again on new replicas. In odd seeds, leaders do not list them."""
 QUIET_FAULTS: Final = (*("move_prices",) * 4, "move_prices_directory", "kill_prices_leader", "roll")
 QUIET_FLOOR: Final = {"faults": 5, "writes after the expiry": 8}
+CHOICES: Final = range(15_000_000, 16_000_000)
+"""Replicas differ, and the operator keeps one side. These seeds have no plan: see `choice_world.py`."""
+CHOICE_FLOOR: Final = {"faults": 2, "planted differences": 1, "restored points": 2}
 MACHINES: Final = range(16_000_000, 17_000_000)
 """Five to nine nodes share three to five hosts. In even seeds, one host at a time has a fault until the others have
 taken over. In odd seeds, faults of hosts and nodes overlap."""
@@ -470,6 +473,8 @@ def counts_for(seed: int) -> dict[str, int]:
     """Returns the minimum of each event for a run of this seed to count."""
     if seed in QUIET_PRODUCERS:
         return QUIET_FLOOR
+    if seed in CHOICES:
+        return CHOICE_FLOOR
     if seed in MACHINES:
         return MACHINE_FLOOR
     if seed in BACKLOGS:

@@ -5,21 +5,21 @@ own.
 """
 
 import asyncio
-import hashlib
 import random
-import traceback
 from itertools import count
 
 from protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
 from tests.faults.simulation.check_comparison import ComparisonCheck
+from tests.faults.simulation.choice_world import ChoiceWorld
 from tests.faults.simulation.clients import last_epoch
 from tests.faults.simulation.group_client import OF_ONE_GROUP
-from tests.faults.simulation.plan import POWER
+from tests.faults.simulation.plan import CHOICES, POWER
 from tests.faults.simulation.power_cluster import DURABLE, LEDGER, WITHOUT_SYNCS, PowerCluster, try_commit
+from tests.faults.simulation.scenario import Scenario
 from tests.faults.simulation.stable_reads import stable_records
 from tests.faults.simulation.transaction_history import Outcome
 from tests.faults.simulation.transactional_producer import NEWER, OLDER, FencedError, MustAbortError
-from tests.faults.simulation.world import Result, World
+from tests.faults.simulation.world import World
 from tests.support.requests_in_memory import TOPIC_RESOURCE
 
 FAULTS = 4
@@ -29,25 +29,20 @@ MODES = ("default", "default", "default", "durable", "synced ledger", "without s
 
 
 def new_world(seed, log=None):
-    return (PowerWorld if seed in POWER else World)(seed, log=log)
+    return (PowerWorld if seed in POWER else ChoiceWorld if seed in CHOICES else World)(seed, log=log)
 
 
-class PowerWorld:
+class PowerWorld(Scenario):
     def __init__(self, seed, log=None):
-        self.seed = seed
         self.rng = rng = random.Random(seed)
         self.size = 1 if seed % 2 else 3
         self.mode = MODES[seed % len(MODES)]
         settings = {"durable": DURABLE, "without syncs": WITHOUT_SYNCS}.get(self.mode, {})
         settings = settings | {"min.insync.replicas": str(min(self.size, rng.choice((1, 2, 2))))}
         settings["barnabas.scrub.interval.ms"] = "5000"
-        self.cluster = PowerCluster(self.size, settings, seed=seed, has_elr=rng.random() < 0.8)
-        self.counts = self.cluster.counts
+        super().__init__(seed, PowerCluster(self.size, settings, seed=seed, has_elr=rng.random() < 0.8), log)
         self.loop, self.brokers, self.sleep = self.cluster.loop, self.cluster.machines, asyncio.sleep
         self._comparison_check = ComparisonCheck(self)
-        self._violations = []
-        self._log = log
-        self._hash = hashlib.blake2b(digest_size=8)
         self._is_stopping = False
         self._acknowledged = []
         self._at_risk = set()
@@ -59,27 +54,11 @@ class PowerWorld:
         self._transactions = {}
         """The outcome by value; FAIL until a commit is requested."""
 
-    def say(self, text):
-        line = f"{self.cluster.loop.now - 1000:9.3f} {text}"
-        self._hash.update(line.encode())
-        if self._log is not None:
-            self._log(line)
-
-    def violation(self, text):
-        self._violations.append(text)
-
     def run(self):
-        violations, loop = self._violations, self.cluster.loop
-        try:
-            with self._comparison_check.listening():
-                self.cluster.run(self._main)
-        except (AssertionError, TimeoutError):
-            violations.append(traceback.format_exc(limit=-3))
-        self.counts["acknowledged"] = len(self._acknowledged)
-        self.counts["power cuts that lost something"] = sum(each.lost_writes for each in self.cluster.machines)
-        return Result(
-            self.seed, self._hash.hexdigest(), loop.now - 1000, loop.steps, violations, self.counts, self.size
-        )
+        with self._comparison_check.listening():
+            result = super().run()
+        result.counts["acknowledged"] = len(self._acknowledged)
+        return result
 
     async def _main(self):
         self.say(f"{self.size} nodes, {self.mode}")

@@ -9,6 +9,7 @@ from tests.faults.simulation.plan import (
     BACKLOGS,
     BACKUPS,
     BAD_DISKS,
+    CHOICES,
     COMBINED,
     DAMAGED_BACKUPS,
     ELECTIONS,
@@ -34,7 +35,7 @@ SHORT: Final = (
     ELECTIONS[23], BACKUPS[0], BACKUPS[1], TIERED[2], TIERED[3], COMBINED[310], COMBINED[330], COMBINED[332],
     DAMAGED_BACKUPS[0], UNRELIABLE_STORES[1], REPAIRS[0], REPAIRS[1], BAD_DISKS[0], BAD_DISKS[1], IMPAIRED[0],
     IMPAIRED[1], BACKUPS[ENCRYPTED], DAMAGED_BACKUPS[ENCRYPTED], BACKLOGS[0], *QUIET_PRODUCERS[5:7],
-    MACHINES[0],
+    MACHINES[0], CHOICES[0],
 )  # fmt: skip
 """In `make test-all`, and a few in `make test`. Together they have most faults and every size of a cluster."""
 FIXED: Final = (
@@ -55,6 +56,7 @@ FIXED: Final = (
     *BAD_DISKS[:40],
     *IMPAIRED[:40],
     *BACKLOGS[:20],
+    *CHOICES[:40],
     *MACHINES[:40],
     *QUIET_PRODUCERS[:20],
 )

@@ -13,6 +13,7 @@ import pytest
 
 from tests.faults.simulation.faults import ALL
 from tests.faults.simulation.planted import PLANTED
+from tests.faults.simulation.power_world import new_world
 from tests.faults.simulation.recovery_faults import RecoveryFaults
 from tests.faults.simulation.seeds import CAUGHT_BY, REGRESSIONS, SHORT, catch
 from tests.faults.simulation.world import World
@@ -36,7 +37,7 @@ SEEDS = [
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_promises_are_kept_whatever_goes_wrong(seed: int) -> None:
-    result = World(seed).run()
+    result = new_world(seed).run()
     assert result.is_good, result.violations
     assert result.meets_floor() or result.nodes == 1, result.counts
 
