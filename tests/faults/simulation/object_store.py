@@ -25,6 +25,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final, TypeVar
+from unittest.mock import patch
 
 from broker.environment.environment import Environment
 from broker.environment.store_clients import Lane, closed_error, lane_slots
@@ -50,6 +51,12 @@ T = TypeVar("T")
 
 LATE_S: Final = 8.0
 _KILLED: Final = "the I/O process was killed by SIGKILL"
+
+
+def _run_on_one_thread(*arguments):
+    """Each request draws its faults, so a seed needs them in a fixed order."""
+    with patch("storage.backup.chain.POINTS_AT_ONCE", 1):
+        return run_job(*arguments)
 
 
 @dataclass
@@ -207,7 +214,7 @@ class SimulatedStoreClient:
             copy = pickle.loads(pickle.dumps(job))
             try:
                 result = await self._executor.lane("store", 4).run(
-                    run_job, copy, _Requests(store, location, self), files
+                    _run_on_one_thread, copy, _Requests(store, location, self), files
                 )
             except StoreError:
                 await self._pause(kills)

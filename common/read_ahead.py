@@ -1,0 +1,28 @@
+"""Runs blocking reads on several threads, so that their round trips overlap."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from typing import Final, TypeVar
+
+K = TypeVar("K")
+T = TypeVar("T")
+
+READS_AT_ONCE: Final = 16
+
+
+def read_ahead(read: Callable[[K], T], keys: Iterable[K], at_once: int = READS_AT_ONCE) -> Iterator[T]:
+    """Like `map`. Unlike `Executor.map`, it holds at most `at_once` results, and begins no read after an error."""
+    if at_once == 1:
+        yield from map(read, keys)
+        return
+    running: deque[Future[T]] = deque()
+    with ThreadPoolExecutor(at_once) as pool:
+        for key in keys:
+            running.append(pool.submit(read, key))
+            if len(running) == at_once:
+                yield running.popleft().result()
+        while running:
+            yield running.popleft().result()
