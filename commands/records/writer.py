@@ -11,6 +11,7 @@ from typing import Any, Final
 from admin.records import ProducerRecord
 from client.errors import ClientError, RefusedError
 from commands.connecting.librdkafka import as_client_errors, is_refusal, library, text_of, warn
+from commands.records.send_window import SendWindow
 from common.escaping import escape
 from common.quantities import pluralize
 from protocol.errors import ErrorCode
@@ -19,6 +20,8 @@ SLICE_S: Final = 0.2
 """The longest wait for deliveries inside librdkafka, which delays Ctrl-C."""
 EXPLAIN_AFTER_WAITS: Final = 5
 """After this many waits, an interrupted command prints why it is still running."""
+ROOM_POLL_S: Final = 0.01
+RECORD_OVERHEAD_BYTES: Final = 10
 METADATA_TIMEOUT_S: Final = 5
 ANY_PARTITION: Final = -1
 NOW: Final = 0
@@ -40,6 +43,7 @@ class Writer:
         self._has_written = False
         self._pending = 0
         """The records without an outcome. librdkafka's own count includes queued events, such as connection errors."""
+        self.window = SendWindow()
         self._topic = ""
         """Where the last record goes."""
         self.stopped_by: int | None = None
@@ -63,6 +67,13 @@ class Writer:
         """Unlike `flush`, it leaves the signal handlers alone, because more records follow."""
         with self._translate_errors():
             while self._pending and self._producer.flush(SLICE_S):
+                self._drop_refused()
+
+    def wait_for_room(self, is_stopping: Callable[[], object]) -> None:
+        """Call it while `window.is_full`, or later records would time out in the queue on a slow link."""
+        with self._translate_errors():
+            while self.window.is_full and not is_stopping():
+                self._producer.flush(ROOM_POLL_S)  # Unlike `poll`, it does not wait for linger.ms.
                 self._drop_refused()
 
     def write(self, topic: str, record: ProducerRecord) -> None:
@@ -139,6 +150,7 @@ class Writer:
 
     def _report_delivery(self, error: Any, message: Any) -> None:
         self._pending -= 1
+        self.window.remove(message.latency() or 0.0)
         if error is None:
             self._has_written = True
         else:
@@ -179,4 +191,12 @@ class Writer:
                 raise
             else:
                 self._pending += 1
+                self.window.add(_size_of(record))
                 return None
+
+
+def _size_of(record: ProducerRecord) -> int:
+    size = RECORD_OVERHEAD_BYTES + len(record.value or b"") + len(record.key or b"")
+    for name, value in record.headers or ():
+        size += len(name) + len(value or b"")
+    return size
