@@ -1,8 +1,9 @@
-"""A blocking connection to one node. It negotiates API versions on opening, then sends one request at a time.
+"""A blocking connection to one node. It negotiates API versions on opening, and gets responses in request order.
 
-Every step has a deadline and raises TimeoutError after it. After any error the connection is unusable, because
-responses can no longer be matched to requests. It authenticates again before its SASL session expires (KIP-368), and
-notes how long the node throttles it (KIP-219). Counterpart: NetworkClient, for one node.
+Every step has a deadline and raises TimeoutError after it. After the login, the deadline moves while bytes advance.
+After any error the connection is unusable, because responses can no longer be matched to requests. It authenticates
+again before its SASL session expires (KIP-368), and notes how long the node throttles it (KIP-219). Counterpart:
+NetworkClient, for one node.
 """
 
 from __future__ import annotations
@@ -13,11 +14,15 @@ import select
 import socket
 import ssl
 import time
-from collections.abc import Callable
-from typing import Final, NamedTuple
+from collections import deque
+from collections.abc import Callable, Iterable
+from typing import Final, NamedTuple, TypeVar
 
 from client.addresses import Address
+from client.batching import Exchange
+from client.deadline import Deadline
 from common.tcp import open_connection
+from common.tcp_info import read_tcp_info
 from credentials.errors import AuthenticationError, CertificateError, HandshakeError
 from credentials.outgoing import OPEN, Outgoing, SaslClient
 from protocol.errors import DecodeError
@@ -37,6 +42,9 @@ from protocol.exchange import (
 from protocol.messages.api_versions import ApiVersionsResponse
 from protocol.schema import Message, UnsupportedVersionError
 
+T = TypeVar("T")
+A = TypeVar("A")
+
 ANSWER_BYTES_MAX: Final = 1 << 28
 PIECE_BYTES: Final = 1 << 20
 SESSION_USED: Final = (0.85, 0.95)
@@ -44,6 +52,9 @@ SESSION_USED: Final = (0.85, 0.95)
 REAUTHENTICATION_GAP_S: Final = 1.0
 """A broker refuses to authenticate a connection again sooner than this."""
 IDLE_S: Final = 1.0
+SMALL_BYTES: Final = 32 << 10
+"""Requests of this total size fit into the sockets' buffers, even while the node reads nothing."""
+PROGRESS_CHECK_S: Final = 0.25
 
 _CLOSED: Final = "it closed the connection without an answer"
 _WANTS_TLS: Final = "it wants TLS: set security.protocol=SSL or SASL_SSL in the file of --command-config"
@@ -85,6 +96,12 @@ class Connection:
         self._ranges = BEFORE_AGREEMENT
         self._is_authenticated = False
         """Whether this side has authenticated, or was served without authentication."""
+        self.has_fixed_deadlines = True
+        """The owner may clear it after the login."""
+        self.transfer_s = 0.0
+        """How far progress has moved all deadlines so far."""
+        self._acked_bytes: int | None = None
+        """While a large request is on its way, the bytes that the node's kernel has acknowledged."""
         self.peer_certificate: bytes | None = None
         self._socket = connected or open_connection(self.address, lambda: self._left(until))
         try:
@@ -106,9 +123,7 @@ class Connection:
 
         Raises OSError without a response, and UnsupportedVersionError without a common version.
         """
-        version = agreed_version(api_key(request), self._ranges, newest)
-        if version < oldest:
-            raise UnsupportedVersionError(f"the peer knows version {version} of {request.SPEC.name} only")
+        version = self._choose_version(request, newest, oldest)
         self._renew_session(until)
         try:
             response = self._ask(request, version, until)
@@ -120,6 +135,40 @@ class Connection:
             raise ConnectionError(f"{_CLOSED}: it probably {wants}") from None
         self._is_authenticated = True
         return response
+
+    def ask_all(self, exchanges: Iterable[Exchange], deadline: Deadline) -> None:
+        """Pipelines the requests, and stores each outcome. Each response counts as progress.
+
+        Raises OSError, and leaves the remaining outcomes unset."""
+        self._renew_session(deadline.until_s)
+        in_flight: deque[tuple[Exchange, InFlightRequest, int]] = deque()
+
+        def receive_next() -> None:
+            exchange, sent, _ = in_flight.popleft()
+            exchange.outcome = self.receive(sent, deadline.until_s + self.throttled_s())
+            deadline.on_progress()
+
+        for each in exchanges:
+            try:
+                sent, frame = self._encode(each.request, self._choose_version(each.request, each.newest, each.oldest))
+            except UnsupportedVersionError as error:
+                each.outcome = error
+                continue
+            # A node stops reading while its responses are unread, so a blocked write would never end.
+            while in_flight and sum(size for _, _, size in in_flight) + len(frame) > SMALL_BYTES:
+                receive_next()
+            each.is_sent = True
+            self._write(frame, deadline.until_s)
+            deadline.on_progress()
+            in_flight.append((each, sent, len(frame)))
+        while in_flight:
+            receive_next()
+
+    def _choose_version(self, request: Message, newest: int | None, oldest: int) -> int:
+        version = agreed_version(api_key(request), self._ranges, newest)
+        if version < oldest:
+            raise UnsupportedVersionError(f"the peer knows version {version} of {request.SPEC.name} only")
+        return version
 
     def knows(self, key: int) -> bool:
         return key in self._ranges
@@ -219,7 +268,7 @@ class Connection:
         return self._send(request, agreed_version(api_key(request), self._ranges, newest), until)
 
     def receive(self, sent: InFlightRequest, until: float) -> Message:
-        """Returns the response to the last request. Raises OSError."""
+        """Returns the response to the oldest request in flight. Raises OSError."""
         try:
             response = decode_response(*sent, self._frame(until))
         except DecodeError as error:
@@ -232,32 +281,65 @@ class Connection:
         return self._socket.fileno()
 
     def _ask(self, request: Message, version: int, until: float) -> Message:
-        return self.receive(self._send(request, version, until), until)
+        before_s = self.transfer_s
+        sent = self._send(request, version, until)
+        return self.receive(sent, until + self.transfer_s - before_s)
 
     def _send(self, request: Message, version: int, until: float) -> InFlightRequest:
-        self._last_correlation_id += 1
-        sent = InFlightRequest(api_key(request), version, self._last_correlation_id)
-        self._socket.settimeout(self._left(until))
-        self._socket.sendall(b"".join(frame_request(request, version, sent.correlation_id, self._client_id)))
+        sent, frame = self._encode(request, version)
+        self._write(frame, until)
         return sent
 
+    def _encode(self, request: Message, version: int) -> tuple[InFlightRequest, bytes]:
+        self._last_correlation_id += 1
+        sent = InFlightRequest(api_key(request), version, self._last_correlation_id)
+        return sent, b"".join(frame_request(request, version, sent.correlation_id, self._client_id))
+
+    def _write(self, frame: bytes, until: float) -> None:
+        deadline, rest = Deadline(self._clock, until, is_fixed=self.has_fixed_deadlines), memoryview(frame)
+        self._acked_bytes = self._read_acked_bytes() if len(frame) > SMALL_BYTES else None
+        while rest := rest[self._transfer(self._socket.send, rest[:PIECE_BYTES], deadline) :]:
+            deadline.on_progress()
+        self.transfer_s += deadline.until_s - until
+
     def _frame(self, until: float) -> bytes:
-        head = self._read_exactly(4, until)
+        deadline = Deadline(self._clock, until, is_fixed=self.has_fixed_deadlines)
+        head = self._read_exactly(4, deadline)
+        self._acked_bytes = None
         size = int.from_bytes(head, "big", signed=True)
         if not 0 <= size <= ANSWER_BYTES_MAX:
             raise ConnectionError(_OTHERS.get(head, f"its response is not a Kafka response: it begins with {head!r}"))
-        return self._read_exactly(size, until)
+        frame = self._read_exactly(size, deadline)
+        self.transfer_s += deadline.until_s - until
+        return frame
 
-    def _read_exactly(self, size: int, until: float) -> bytes:
+    def _read_exactly(self, size: int, deadline: Deadline) -> bytes:
         pieces: list[bytes] = []
         while size:
-            self._socket.settimeout(self._left(until))
-            piece = self._socket.recv(min(size, PIECE_BYTES))
+            piece = self._transfer(self._socket.recv, min(size, PIECE_BYTES), deadline)
             if not piece:
                 raise ConnectionError(_CLOSED)
             pieces.append(piece)
-            size -= len(piece)
+            if size := size - len(piece):
+                deadline.on_progress()
         return b"".join(pieces)
+
+    def _transfer(self, operation: Callable[[A], T], argument: A, deadline: Deadline) -> T:
+        """Sends or receives. The kernel takes megabytes at once, so only it knows whether a large request advances."""
+        while self._acked_bytes is not None:
+            self._socket.settimeout(min(self._left(deadline.until_s), PROGRESS_CHECK_S))
+            try:
+                return operation(argument)
+            except TimeoutError:
+                before, self._acked_bytes = self._acked_bytes, self._read_acked_bytes()
+                if self._acked_bytes != before:
+                    deadline.on_progress()
+        self._socket.settimeout(self._left(deadline.until_s))
+        return operation(argument)
+
+    def _read_acked_bytes(self) -> int | None:
+        info = read_tcp_info(self._socket)
+        return None if info is None else info.acked_bytes
 
     def _left(self, until: float) -> float:
         left = until - self._clock()

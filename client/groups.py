@@ -141,9 +141,8 @@ def list_all_groups(client: Client, states: Collection[str] = (), types: Collect
     """Returns the groups of every type and protocol, in the order of their ids."""
 
     def attempt() -> list[Listing]:
-        found = {
-            each.id: each for broker in client.view().nodes for each in list_groups_at(client, broker, states, types)
-        }
+        listed = client.map(lambda broker: list_groups_at(client, broker, states, types), client.view().nodes)
+        found = {each.id: each for of_broker in listed for each in of_broker}
         return [found[group] for group in sorted(found)]
 
     return client.retry(attempt)

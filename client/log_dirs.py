@@ -40,14 +40,16 @@ def describe_log_dirs(
         for topic, numbers in by_topic(partitions or ()).items()
     ]
     request = DescribeLogDirsRequest(topics=None if partitions is None else wanted)
-    found: list[Directory] = []
     failures: dict[int, ClientError] = {}
-    for broker in brokers:
+
+    def describe(broker: int) -> list[Directory]:
         try:
-            found += read_directories(broker, client.ask(request, DescribeLogDirsResponse, broker))
+            return list(read_directories(broker, client.ask(request, DescribeLogDirsResponse, broker)))
         except ClientError as error:
             failures[broker] = error
-    return found, failures
+            return []
+
+    return [each for found in client.map(describe, brokers) for each in found], failures
 
 
 def leader_sizes(

@@ -69,8 +69,8 @@ def list_offsets(
             if leader is not None and partition in wanted:
                 by_leader.setdefault(leader, {})[partition] = wanted[partition]
         found: dict[TopicPartition, Offset] = {}
-        for leader, asked in by_leader.items():
-            found |= _list_at_leader(client, leader, asked, isolation)
+        for some in client.map(lambda leader: _list_at_leader(client, leader, by_leader[leader], isolation), by_leader):
+            found |= some
         return found
 
     return client.retry(attempt) if wanted else {}

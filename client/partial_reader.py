@@ -7,8 +7,7 @@ asked again, and its part of the result is missing. Nothing that changes the clu
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Final, TypeVar
 
@@ -52,8 +51,8 @@ class PartialReader:
             for partition, leader in leaders(self._client, {each.topic for each in wanted}).items():
                 if leader is not None and partition in wanted and partition not in found:
                     by_leader.setdefault(leader, {})[partition] = wanted[partition]
-            for leader, asked in by_leader.items():
-                found.update(self._ask(leader, partial(offsets_from, self._client, wanted=asked)) or {})
+            for some in self._ask_each(by_leader, lambda each: offsets_from(self._client, each, by_leader[each])):
+                found.update(some)
             responding = [asked for leader, asked in by_leader.items() if leader not in self.failed_brokers]
             return [str(each) for asked in responding for each in asked if each not in found]
 
@@ -65,17 +64,18 @@ class PartialReader:
         """Like `list_all_groups`."""
         found: dict[str, Listing] = {}
 
+        def list_at(broker: int) -> str | None:
+            """Returns the broker's name if it is loading its groups."""
+            try:
+                found.update((each.id, each) for each in list_groups_at(self._client, broker, types=types))
+            except RefusedError as error:
+                if not error.is_retriable:
+                    raise
+                return f"broker {broker}"
+            return None
+
         def attempt() -> list[str]:
-            loading = []
-            for broker in self._client.retry(self._client.view).nodes:
-                try:
-                    listed = self._ask(broker, lambda each: list_groups_at(self._client, each, types=types))
-                except RefusedError as error:
-                    if not error.is_retriable:
-                        raise
-                    loading.append(f"broker {broker}")
-                else:
-                    found.update((each.id, each) for each in listed or ())
+            loading = self._ask_each(self._client.retry(self._client.view).nodes, list_at)
             return loading + offline_coordinators(self._client, GROUP_METADATA_TOPIC)
 
         if missing := self._repeat(attempt):
@@ -86,21 +86,25 @@ class PartialReader:
         """Returns the lag in time of the groups whose coordinators report it now."""
         from client.time_lag import ask_time_lags
 
-        found: dict[str, GroupLag] = {}
-        for broker in self._client.retry(self._client.view).nodes:
-            with suppress(RefusedError):  # It is loading its groups.
-                found.update(
-                    (each.group, each) for each in self._ask(broker, partial(ask_time_lags, self._client)) or ()
-                )
-        return found
+        def ask(broker: int) -> list[GroupLag]:
+            try:
+                return ask_time_lags(self._client, broker)
+            except RefusedError:
+                return []  # It is loading its groups.
+
+        found = self._ask_each(self._client.retry(self._client.view).nodes, ask)
+        return {each.group: each for of_broker in found for each in of_broker}
 
     def _repeat(self, attempt: Callable[[], list[str]]) -> list[str]:
         """`attempt` returns what is still missing."""
         until_s = time.monotonic() + ELECTION_S
         while (missing := attempt()) and not self._has_waited:
             self._has_waited = time.monotonic() > until_s
-            time.sleep(PAUSE_S)
+            self._client.pause(PAUSE_S)
         return missing
+
+    def _ask_each(self, brokers: Iterable[int], request: Callable[[int], T | None]) -> list[T]:
+        return [each for each in self._client.map(partial(self._ask, request=request), brokers) if each is not None]
 
     def _ask(self, broker: int, request: Callable[[int], T]) -> T | None:
         if broker in self.failed_brokers:

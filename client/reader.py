@@ -11,8 +11,10 @@ import math
 import select
 import time
 from collections.abc import Callable, Iterable, Mapping
+from functools import partial
 from typing import Final, NamedTuple
 
+from client.batching import run_in_parallel
 from client.client import Client
 from client.connection import Connection, InFlightRequest
 from client.errors import RefusedError, UnreachableError, UnsupportedApiError, with_remedy
@@ -30,7 +32,7 @@ NAMES_TOPICS: Final = 12
 SILENCE_S: Final = 10.0
 """How long a broker may stay silent beyond the fetch's maximum wait."""
 RESPONSE_TIMEOUT_S: Final = 30.0
-"""How long a response may take once it has begun."""
+"""How long a response may stall once it has begun."""
 PAUSE_S: Final = 0.2
 """The retry backoff."""
 MISSING_S: Final = 5.0
@@ -165,10 +167,12 @@ class Reader:
             poll.register(descriptor, select.POLLIN)
         if not waiting or any(link.connection.throttled_s() for link in self._connections.values()):
             timeout_s = min(timeout_s, PAUSE_S)
-        for descriptor, _ in poll.poll(timeout_s * 1000):
+        readable = poll.poll(timeout_s * 1000)
+        polled_s = self._clock()  # Other responses may begin while a slow one is read.
+        for descriptor, _ in readable:
             fetched += self._receive(waiting[descriptor])
         for id, link in list(self._connections.items()):
-            if link.sent is not None and self._clock() > link.due:
+            if link.sent is not None and polled_s > link.due:
                 self._disconnect(id, "no answer in time")
         if self._config.prefetches:
             self._send_fetches()
@@ -229,7 +233,9 @@ class Reader:
         for partition, position in self._positions.items():
             if position < 0 and partition in self._brokers:
                 places.setdefault(self._brokers[partition], {})[partition] = position
-        for broker, wanted in places.items():
+
+        def resolve(broker: int) -> None:
+            wanted = places[broker]
             try:
                 found = offsets_from(self._client, broker, wanted, isolation=int(self._config.is_committed))
             except UnreachableError as error:
@@ -237,6 +243,8 @@ class Reader:
                 found = {}
             self._positions |= {partition: reported.offset for partition, reported in found.items()}
             self._forget(wanted.keys() - found.keys())
+
+        self._client.map_by_key(resolve, places)
 
     def _validate_positions(self) -> list[Fetched]:
         """Moves positions back to where a new leader's log differs from the records that were read."""
@@ -289,21 +297,19 @@ class Reader:
             if broker is not None and position >= 0 and not self._epochs.needs_validation(partition):
                 wanted.setdefault(broker, {})[partition] = position
         for broker, positions in wanted.items():
-            link = self._connections.get(broker)
-            if link is not None and self._is_in_the_way(link, positions):
+            if broker in self._connections and self._is_in_the_way(self._connections[broker], positions):
                 self._connections.pop(broker).connection.close()
-                link = None
-            if link is not None and (link.sent is not None or link.connection.throttled_s()):
+        if missing := [each for each in wanted if each not in self._connections]:
+            self._connect(missing)
+        for broker, positions in wanted.items():
+            link = self._connections.get(broker)
+            if link is None or link.sent is not None or link.connection.throttled_s():
                 continue
             try:
-                if link is None:
-                    link = self._connections[broker] = self._connect(broker)
                 link.wait_ms = max(min(2 * link.wait_ms, self._config.idle_wait_ms), self._config.max_wait_ms)
                 link.due = self._clock() + link.wait_ms / 1000 + SILENCE_S
                 link.sent = link.connection.send(self._request(positions, link.wait_ms), link.due, NAMES_TOPICS)
                 link.asked = positions
-            except UnreachableError as error:
-                self._disconnect(broker, with_remedy(error))
             except OSError as error:
                 self._disconnect(broker, str(error))
             except UnsupportedVersionError as error:
@@ -314,11 +320,28 @@ class Reader:
         is_long = link.sent is not None and link.wait_ms > self._config.max_wait_ms
         return is_long and not positions.items() <= link.asked.items()
 
-    def _connect(self, broker: int) -> _BrokerConnection:
-        node = self._client.view().nodes.get(broker)
-        if node is None:
-            raise UnreachableError("it is not there at this moment")
-        return _BrokerConnection(self._client.new_connection(node.address))
+    def _connect(self, brokers: list[int]) -> None:
+        """Logs in to all at the same time."""
+
+        def connect(broker: int) -> UnreachableError | None:
+            if broker not in nodes:
+                return UnreachableError("it is not there at this moment")
+            try:
+                self._connections[broker] = _BrokerConnection(self._client.new_connection(nodes[broker].address))
+            except UnreachableError as error:
+                return error
+            except UnsupportedVersionError as error:
+                raise UnsupportedApiError(f"broker {broker}: {error}") from error
+            return None
+
+        try:
+            nodes = self._client.view().nodes
+            failures = run_in_parallel([partial(connect, each) for each in brokers])
+        except UnreachableError as error:
+            failures = [error for _ in brokers]
+        for broker, failure in zip(brokers, failures, strict=True):
+            if failure is not None:
+                self._disconnect(broker, with_remedy(failure))
 
     def _request(self, positions: Mapping[TopicPartition, int], wait_ms: int) -> FetchRequest:
         config = self._config

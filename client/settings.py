@@ -36,6 +36,8 @@ class Settings(NamedTuple):
     backoff_max_s: float = 1.0
     security: Outgoing = OPEN
     """The TLS trust and the credentials."""
+    has_fixed_deadlines: bool = False
+    """Whether the timeouts also end a transfer whose bytes advance, because the user has limited the whole call."""
 
 
 _TIMES: Final = {
@@ -67,6 +69,7 @@ def with_timeouts(properties: Mapping[str, str], defaults: Settings) -> Settings
             changes[field] = _milliseconds(key, properties[key]) / 1000
     if "api_timeout_s" in changes:
         changes["contact_timeout_s"] = changes["api_timeout_s"]
+        changes["has_fixed_deadlines"] = True
     if "first_setup_timeout_s" in changes:
         changes["setup_timeout_s"] = max(float(changes["first_setup_timeout_s"]), defaults.setup_timeout_s)
     if "client.id" in properties:

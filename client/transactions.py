@@ -63,10 +63,8 @@ def list_transactions(client: Client, states: Collection[str] = (), longer_than_
     """Returns the transactional ids of the running coordinators, by name."""
 
     def attempt() -> list[Listing]:
-        brokers = client.view().nodes
-        return sorted(
-            each for broker in brokers for each in list_transactions_at(client, broker, states, longer_than_ms)
-        )
+        found = client.map(lambda each: list_transactions_at(client, each, states, longer_than_ms), client.view().nodes)
+        return sorted(each for of_broker in found for each in of_broker)
 
     return client.retry(attempt)
 
@@ -132,7 +130,8 @@ def open_transactions(client: Client, topics: Collection[str]) -> list[OpenTrans
         for partition, leader in leaders(client, topics).items():
             if leader is not None:
                 by_leader.setdefault(leader, []).append(partition)
-        return sorted(each for leader, wanted in by_leader.items() for each in open_at(client, leader, wanted))
+        found = client.map(lambda leader: open_at(client, leader, by_leader[leader]), by_leader)
+        return sorted(each for of_leader in found for each in of_leader)
 
     return client.retry(attempt)
 
@@ -178,7 +177,9 @@ def find_hanging(client: Client, topics: Collection[str], before_ms: int) -> lis
         return []
     ids = transactional_ids(client, {each.producer_id for each in candidates})
     wanted = {ids[each.producer_id] for each in candidates if each.producer_id in ids}
-    known = {each.producer_id: each for each in (describe_transaction(client, name) for name in sorted(wanted))}
+    known = {
+        each.producer_id: each for each in client.map(lambda name: describe_transaction(client, name), sorted(wanted))
+    }
     found = hanging(candidates, known)
     # Excludes transactions that ended meanwhile.
     return sorted({*found} & {*open_transactions(client, {each.partition.topic for each in found})})

@@ -28,7 +28,7 @@ from credentials.handshakes import describe_handshake_error
 
 CONTENT_TYPE: Final = "application/vnd.schemaregistry.v1+json"
 ANSWER_BYTES_MAX: Final = 64 << 20
-IDLE_MAX: Final = 4
+IDLE_MAX: Final = 16
 """The most idle connections to keep."""
 _NOT_EXECUTED: Final = (408, 429)
 _RETRIABLE: Final = (*_NOT_EXECUTED, 500, 502, 503, 504)

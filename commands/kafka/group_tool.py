@@ -123,7 +123,10 @@ class GroupTool(NamedTuple):
     def run(self, options: ParsedOptions, act: Callable[[Client, str, ParsedOptions], None]) -> int:
         """Validates the command line, and calls `act` with its action."""
         action, timeout_ms = self.checked_action(options), options.number("timeout")
-        settings = Settings(api_timeout_s=TIMEOUT_S if timeout_ms is None else timeout_ms / 1000)
+        settings = Settings(
+            api_timeout_s=TIMEOUT_S if timeout_ms is None else timeout_ms / 1000,
+            has_fixed_deadlines=timeout_ms is not None,
+        )
         with open_client(options.needed("bootstrap-server"), options.value("command-config"), settings) as client:
             try:
                 act(client, action, options)

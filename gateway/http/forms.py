@@ -22,6 +22,7 @@ from gateway.http.guard import BODY_BYTES_MAX
 COOKIE: Final = "barnabas-console"
 TOKEN: Final = "token"
 FIELDS_MAX: Final = 1000
+PROGRESS_BYTES: Final = 16 << 10
 READING_S: Final = 30.0
 
 
@@ -47,8 +48,11 @@ async def form_of(request: Request, bytes_max: int = BODY_BYTES_MAX) -> dict[str
     """Returns the fields of a form. Raises HTTPException where it does not come from a page of this server."""
     body = bytearray()
     try:
-        async with asyncio.timeout(READING_S):
+        async with asyncio.timeout(READING_S) as timeout:
             async for piece in request.stream():
+                # A large form gets the time that a slow link needs, but single bytes cannot hold a connection.
+                if len(body) // PROGRESS_BYTES < (len(body) + len(piece)) // PROGRESS_BYTES:
+                    timeout.reschedule(asyncio.get_running_loop().time() + READING_S)
                 body += piece
                 if len(body) > bytes_max:
                     raise HTTPException(413, "The form is too large")

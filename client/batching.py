@@ -1,0 +1,137 @@
+"""Runs blocking calls side by side, so that their requests share round trips.
+
+Each call has a thread, but only one runs at a time, so they need no locks. A call runs until it sends a request or
+sleeps. Once all wait, their requests go out together: pipelined on each connection, and to all nodes at once.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
+from contextvars import copy_context
+from dataclasses import dataclass
+from typing import Any, Final, Generic, TypeVar
+
+from client.addresses import Address
+from protocol.schema import Message
+
+T = TypeVar("T")
+
+CALLS_MAX: Final = 256
+"""Further calls begin when others have ended."""
+
+
+@dataclass
+class Exchange:
+    """A request, and later its outcome."""
+
+    address: Address
+    request: Message
+    newest: int | None
+    oldest: int
+    is_sent: bool = False
+    transfer_s: float = 0.0
+    """The part of its duration that does not count as silence."""
+    outcome: Message | Exception | None = None
+
+
+class Call(Generic[T]):
+    """A function on a thread that does not delay the exit of an interrupted command."""
+
+    def __init__(self, function: Callable[[], T]) -> None:
+        self._function = function
+        self._may_run = threading.Semaphore(0)
+        self._has_paused = threading.Semaphore(0)
+        self.is_done = False
+        self.error: BaseException | None = None
+        self.wake_s = 0.0
+        threading.Thread(target=copy_context().run, args=(self._run,), daemon=True).start()
+
+    def _run(self) -> None:
+        self._may_run.acquire()
+        try:
+            self._result = self._function()
+        except BaseException as error:
+            self.error = error
+        self.is_done = True
+        self._has_paused.release()
+
+    def resume(self) -> None:
+        self._may_run.release()
+
+    def wait(self) -> None:
+        """Returns when the function has paused or ended."""
+        self._has_paused.acquire()
+
+    def pause(self) -> None:
+        """Runs on the call's own thread."""
+        self._has_paused.release()
+        self._may_run.acquire()
+
+    def result(self) -> T:
+        if self.error is not None:
+            raise self.error
+        return self._result
+
+
+def run_in_parallel(functions: Sequence[Callable[[], T]]) -> list[T]:
+    """Runs all at the same time, and raises the first one's error when all have ended."""
+    if len(functions) == 1:
+        return [functions[0]()]
+    calls = [Call(each) for each in functions]
+    for call in calls:
+        call.resume()
+    for call in calls:
+        call.wait()
+    return [call.result() for call in calls]
+
+
+def run_in_turn(functions: Sequence[Callable[[], T]]) -> Iterator[T]:
+    """Like `Batch.run`, on this thread and one after another."""
+    results: list[T] = []
+
+    def end_with(error: Exception) -> Iterator[T]:
+        yield from results
+        raise error
+
+    for function in functions:
+        try:
+            results.append(function())
+        except Exception as error:
+            return end_with(error)
+    return iter(results)
+
+
+class Batch:
+    def __init__(self, clock: Callable[[], float], sleep: Callable[[float], None]) -> None:
+        self._clock = clock
+        self._sleep = sleep
+        self._running: Call[Any]
+
+    def pause(self, seconds: float = 0.0) -> None:
+        """Pauses the running call until the next round, and at least for this long."""
+        self._running.wake_s = self._clock() + seconds
+        self._running.pause()
+
+    def run(self, functions: Sequence[Callable[[], T]], send_all: Callable[[], None]) -> Iterator[T]:
+        """`send_all` ends each round. After an error, no further call begins."""
+        unstarted = deque(functions)
+        calls: list[Call[T]] = []
+        active: list[Call[T]] = []
+        while active or unstarted:
+            while unstarted and len(active) < CALLS_MAX:
+                calls.append(Call(unstarted.popleft()))
+                active.append(calls[-1])
+            now_s, first_s = self._clock(), min(each.wake_s for each in active)
+            if first_s > now_s:
+                self._sleep(first_s - now_s)
+            for call in [each for each in active if each.wake_s <= max(now_s, first_s)]:
+                self._running = call
+                call.resume()
+                call.wait()
+                if call.error is not None:
+                    unstarted.clear()
+            active = [each for each in active if not each.is_done]
+            send_all()
+        return (call.result() for call in calls)

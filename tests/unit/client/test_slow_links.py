@@ -1,0 +1,95 @@
+"""A request fails after silence, and not while its bytes advance."""
+
+import math
+import sys
+from contextlib import contextmanager
+
+import pytest
+
+from client.addresses import Address
+from client.client import Client
+from client.errors import UnreachableError
+from client.settings import settings_of
+from common.tcp_info import TCP_INFO_FIELDS
+from protocol.apis import METADATA
+from protocol.messages.metadata import MetadataRequest, MetadataResponse
+from tests.support.waiting import DEADLINE_S
+from tests.unit.client.scripted_broker import ScriptedBroker
+
+RATE = 1000
+SMALL = MetadataRequest(topics=[])
+LARGE = MetadataRequest(topics=[MetadataRequest.MetadataRequestTopic(name="t" * 1000)] * 100)
+RESPONSE = MetadataResponse(topics=[MetadataResponse.MetadataResponseTopic(name="t" * 1000)] * 100)
+
+
+class SlowSocket:
+    """Its own clock advances as if RATE bytes passed per second. Like a kernel, it takes a whole request at once."""
+
+    def __init__(self, silent_from_s):
+        self.now_s = self._acked = self._sent = 0
+        self._silent_from_s = silent_from_s
+
+    def __getattr__(self, name):
+        return getattr(self.real, name)
+
+    def settimeout(self, seconds):
+        self._timeout_s = seconds
+
+    def getsockopt(self, *_):
+        return TCP_INFO_FIELDS.pack(int(self._acked), 1, 0)
+
+    def send(self, data):
+        self.real.sendall(data)
+        self._sent += len(data)
+        return len(data)
+
+    def recv(self, size):
+        is_silent = self.now_s >= self._silent_from_s
+        if not is_silent:
+            self._acked = min(self._acked + RATE * self._timeout_s, self._sent)
+        if is_silent or self._acked < self._sent:
+            self.now_s += self._timeout_s
+            raise TimeoutError
+        self.now_s += 1
+        return self.real.recv(min(size, RATE))
+
+
+@contextmanager
+def slow_client(properties, silent_from_s=math.inf):
+    link = SlowSocket(silent_from_s)
+    with ScriptedBroker({METADATA: 9}, lambda _: RESPONSE).running() as broker:
+        address = Address("127.0.0.1", broker.port)
+        with Client([address], settings_of(properties), clock=lambda: link.now_s) as client:
+            connection = client.connection(address)
+            link.real, connection._socket = connection._socket, link
+            link.real.settimeout(DEADLINE_S)
+            yield client, link
+
+
+UPLOAD = pytest.param(LARGE, marks=pytest.mark.skipif(sys.platform != "linux", reason="TCP_INFO needs Linux"))
+
+
+@pytest.mark.parametrize("message", [SMALL, UPLOAD], ids=["download", "upload"])
+@pytest.mark.parametrize("calls", [1, 2])
+def test_transfers_outlast_the_timeouts_of_request_and_call(message, calls):
+    with slow_client({}) as (client, link):
+
+        def ask_twice():
+            return [len(client.ask(message, MetadataResponse).topics) for _ in range(2)]
+
+        assert list(client.map(client.retry, [ask_twice] * calls)) == [[100, 100]] * calls
+        assert link.now_s > 200
+
+
+@pytest.mark.parametrize("message", [SMALL, UPLOAD], ids=["download", "upload"])
+@pytest.mark.parametrize("silent_from_s", [0, 50])
+def test_silence_ends_a_request_after_its_timeout(message, silent_from_s):
+    with slow_client({}, silent_from_s) as (client, link), pytest.raises(UnreachableError):
+        client.ask(message, MetadataResponse)
+    assert link.now_s == pytest.approx(silent_from_s + 30, abs=1)
+
+
+def test_the_users_limit_for_a_call_holds():
+    with slow_client({"default.api.timeout.ms": "20000"}) as (client, link), pytest.raises(UnreachableError):
+        client.retry(lambda: client.ask(SMALL, MetadataResponse))
+    assert link.now_s == 20
