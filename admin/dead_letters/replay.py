@@ -17,7 +17,7 @@ from client.any_group import find_group, positions_of
 from client.client import Client
 from client.configs import TOPIC, Resource, describe_configs
 from client.errors import ClientError, RefusedError
-from client.groups import list_all_groups
+from client.groups import Listing, list_all_groups
 from client.producer import NewRecord, Producer
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
@@ -188,19 +188,18 @@ def describe_overwrites(client: Client, topics: Collection[str]) -> Iterator[str
 
 def other_readers(client: Client, group: str, topics: Collection[str]) -> list[str]:
     """Returns the other groups that read any of the topics. Groups that the user may not describe are left out."""
-    readers = []
-    for listing in list_all_groups(client):
-        if listing.id == group:
-            continue
+
+    def is_reader(listing: Listing) -> bool:
         try:
             read = {each.topic for each in positions_of(client, listing.id, listing.type)}
             found = find_group(client, listing.id) if read.isdisjoint(topics) and listing.state != "Empty" else None
         except RefusedError as error:
             if error.code not in (ErrorCode.GROUP_AUTHORIZATION_FAILED, ErrorCode.GROUP_ID_NOT_FOUND):
                 raise
-            continue
+            return False
         for member in () if found is None else found.members:
             read.update(member.subscribed, (each.topic for each in member.assignment))
-        if not read.isdisjoint(topics):
-            readers.append(listing.id)
-    return readers
+        return not read.isdisjoint(topics)
+
+    others = [each for each in list_all_groups(client) if each.id != group]
+    return [each.id for each, reads in client.map_by_key(is_reader, others).items() if reads]

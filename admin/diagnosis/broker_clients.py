@@ -16,6 +16,7 @@ from admin.diagnosis.probes import AT_ONCE
 from admin.diagnosis.snapshot import Broker, Outcome, Snapshot
 from client.addresses import Address
 from client.client import Client
+from client.connection import Connection
 from client.errors import ClientError, UnreachableError
 from client.settings import Settings
 from protocol.ids import TopicPartition
@@ -37,6 +38,8 @@ class BrokerClients:
         self._pool = ThreadPoolExecutor(AT_ONCE)
         self._clients: dict[int, Client] = {}
         self._timed_out: set[int] = set()
+        self.probed: dict[Address, Connection] = {}
+        """The connections that probes have left open. Each saves a login."""
 
     def __enter__(self) -> BrokerClients:
         return self
@@ -44,6 +47,8 @@ class BrokerClients:
     def __exit__(self, *_: object) -> None:
         self._pool.shutdown(cancel_futures=True)
         self._resources.close()
+        for each in self.probed.values():
+            each.close()
 
     @property
     def responding(self) -> list[Broker]:
@@ -60,7 +65,7 @@ class BrokerClients:
         """Returns the metadata from the first address that responds in time. Raises ClientError."""
         errors: list[UnreachableError] = []
         for address in addresses:
-            client = self._resources.enter_context(Client([address], self._settings))
+            client = self._new_client(address)
             try:
                 with client.timeout(SHORT_TIMEOUT_S if errors else self._settings.api_timeout_s):
                     self._metadata = ask(client)
@@ -120,10 +125,15 @@ class BrokerClients:
         with client.timeout(SHORT_TIMEOUT_S if broker.id in self._timed_out else self._settings.api_timeout_s):
             return ask(client, broker)
 
+    def _new_client(self, address: Address) -> Client:
+        client = self._resources.enter_context(Client([address], self._settings))
+        if address in self.probed:
+            client.take_over(address, self.probed.pop(address))
+        return client
+
     def _client_of(self, broker: Broker) -> Client:
         if broker.id not in self._clients:
-            client = Client([Address(broker.host, broker.port)], self._settings)
-            self._clients[broker.id] = self._resources.enter_context(client)
+            self._clients[broker.id] = self._new_client(Address(broker.host, broker.port))
         # A client forgets the brokers' addresses after an error, and would ask a silent broker for them.
         self._clients[broker.id].learn(self._metadata)
         return self._clients[broker.id]

@@ -6,7 +6,7 @@ The broker may run a later release. Each status and each row is read alone, and 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Any, Final
 
@@ -49,10 +49,9 @@ class _AnyBacklog(msgspec.Struct):
 def ask_statuses(client: Client, broker: Broker) -> None:
     """Asks for the statuses that a request must name. A broker leaves out the keys that it does not know."""
     wanted = [each for each in STATUSES if each.is_for_doctor]
-    _ask(client, broker, [each for each in wanted if each.selection is Selection.NAMED])
-    for status in wanted:
-        if status.selection is Selection.ALONE:
-            _ask(client, broker, [status])
+    named = [each for each in wanted if each.selection is Selection.NAMED]
+    alone = ([each] for each in wanted if each.selection is Selection.ALONE)
+    client.gather(*(partial(_ask, client, broker, each) for each in (named, *alone)))
 
 
 def _ask(client: Client, broker: Broker, statuses: Sequence[Status[Any]]) -> None:
@@ -93,8 +92,8 @@ def _read_status(broker: Broker, status: Status[Any], text: str) -> None:
 
 
 def ask_progress(client: Client, broker: Broker) -> tuple[list[GroupLag], list[Backlog]]:
-    lags = client.retry(partial(ask_lag_report, client, broker.id))
-    backlogs = client.retry(partial(ask_backlog_report, client, broker.id))
+    asks: list[Callable[[Client, int], Report[Any]]] = [ask_lag_report, ask_backlog_report]
+    lags, backlogs = client.map(lambda ask: client.retry(partial(ask, client, broker.id)), asks)
     return _keep_unknown(broker, "lags", lags), _keep_unknown(broker, BACKLOGS, backlogs)
 
 

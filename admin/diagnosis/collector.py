@@ -8,8 +8,9 @@ with the number of brokers; work per partition, transaction or group is limited.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from functools import partial
 from typing import Final
 
@@ -49,6 +50,7 @@ from admin.diagnosis.snapshot import (
 from admin.diagnosis.topic_durability import collect_topic_durability
 from admin.diagnosis.unstable_groups import collect_unstable_groups
 from client.addresses import Address
+from client.batching import Call
 from client.broker_hosts import read_inter_broker_host
 from client.client import Client
 from client.cluster import describe_brokers, describe_quorum, observers_of
@@ -130,6 +132,7 @@ class SnapshotCollector:
         )
         self._pages = pages
         self._access = access
+        self._access_check: Call[None] | None = None
         self._progress = progress
         self.snapshot = Snapshot(taken_ms=now_ms(), security_protocol=settings.security.protocol)
         self.node_pages: list[NodePage] = []
@@ -138,33 +141,38 @@ class SnapshotCollector:
 
     def run(self, *, reads_rebalances: bool = True) -> Snapshot:
         """Reading past rebalances from `__consumer_offsets` costs more than all other parts together."""
+        with BrokerClients(self.snapshot, self._settings) as clients:
+            if self._reach_cluster(clients):
+                self._ask_parts(clients, reads_rebalances)
+                self._read_pages()
+        return self.snapshot
+
+    def _reach_cluster(self, clients: BrokerClients) -> bool:
+        """Returns whether the cluster can be asked for its state."""
         snapshot = self.snapshot
         snapshot.own_certificates = [CertificateExpiry("", *each) for each in self._settings.security.find_expiries()]
-        tried = probe_all(self._bootstrap, self._settings)
+        tried = probe_all(self._bootstrap, self._settings, clients.probed)
         snapshot.bootstrap = list(tried.values())
         snapshot.is_bootstrap_generated = self._is_bootstrap_generated
         answering = [address for address, each in tried.items() if each.outcome is Outcome.ANSWERS]
         if not answering:
-            return snapshot
+            return False
         if self._is_bootstrap_generated:
             snapshot.bootstrap = [tried[each] for each in answering]
-        with BrokerClients(snapshot, self._settings) as clients:
-            try:
-                metadata = clients.bootstrap(answering, lambda client: client.retry(lambda: ask_metadata(client)))
-            except ClientError as error:
-                snapshot.unknown["metadata"] = str(error)
-                return snapshot
-            snapshot.cluster_id = metadata.cluster_id
-            snapshot.brokers, snapshot.topics = brokers_of(metadata), topics_of(metadata)
-            self._reach_brokers(tried)
-            if has_wrong_advertised_address(snapshot):
-                collect_listeners(snapshot, answering[0], self._settings)
-            if any(each.probe and each.probe.outcome is Outcome.OTHER_CLUSTER for each in snapshot.brokers):
-                snapshot.unknown["the cluster's state"] = "requests would go to another cluster"
-                return snapshot
-            self._ask_parts(clients, reads_rebalances)
-        self._read_pages()
-        return snapshot
+        try:
+            metadata = clients.bootstrap(answering, lambda client: client.retry(lambda: ask_metadata(client)))
+        except ClientError as error:
+            snapshot.unknown["metadata"] = str(error)
+            return False
+        snapshot.cluster_id = metadata.cluster_id
+        snapshot.brokers, snapshot.topics = brokers_of(metadata), topics_of(metadata)
+        self._reach_brokers(clients, tried)
+        if has_wrong_advertised_address(snapshot):
+            collect_listeners(snapshot, answering[0], self._settings)
+        if any(each.probe and each.probe.outcome is Outcome.OTHER_CLUSTER for each in snapshot.brokers):
+            snapshot.unknown["the cluster's state"] = "requests would go to another cluster"
+            return False
+        return True
 
     def _ask_parts(self, clients: BrokerClients, reads_rebalances: bool) -> None:
         """The brokers' own parts come early, so that those of the cluster go to a broker that has just responded."""
@@ -183,26 +191,34 @@ class SnapshotCollector:
             "machines of replicas": lambda _: clients.ask_any(partial(collect_shared_machines, snapshot=snapshot)),
             "partitions without a leader": lambda _: clients.ask_any(self._ask_eligible_leaders),
             "clocks": lambda part: self._ask_clocks(clients, part),
+            "access of applications": lambda part: self._begin_access_check(clients, part),
             "transactions": lambda _: collect_open_transactions(clients, snapshot),
             "groups": lambda _: collect_unstable_groups(clients, snapshot, reads_rebalances),
             "progress of groups": lambda part: self._ask_lags(clients, part),
             "dead letter topics": lambda _: self._check_dead_letter_topics(clients),
-            "access of applications": lambda part: self._check_access(clients, part),
         }
         for done, (name, ask) in enumerate(parts.items()):
             self._progress(done + 1)
-            try:
+            with self._recording_error(name):
                 ask(name)
-            except ClientError as error:
-                snapshot.unknown[name] = str(error)
+        if self._access_check is not None:
+            self._access_check.wait()
+            self._access_check.result()
+
+    @contextmanager
+    def _recording_error(self, part: str) -> Iterator[None]:
+        try:
+            yield
+        except ClientError as error:
+            self.snapshot.unknown[part] = str(error)
 
     # The cluster.
 
-    def _reach_brokers(self, tried: dict[Address, Probe]) -> None:
+    def _reach_brokers(self, clients: BrokerClients, tried: dict[Address, Probe]) -> None:
         """Probes each advertised address that was not already probed as a bootstrap address."""
         addresses = {broker.id: Address(broker.host, broker.port) for broker in self.snapshot.brokers}
         new = [each for each in dict.fromkeys(addresses.values()) if each not in tried]
-        tried = tried | probe_all(new, self._settings)
+        tried = tried | probe_all(new, self._settings, clients.probed)
         for broker in self.snapshot.brokers:
             broker.probe = tried[addresses[broker.id]]
             if self.snapshot.cluster_id and broker.probe.cluster_id not in (None, self.snapshot.cluster_id):
@@ -394,10 +410,20 @@ class SnapshotCollector:
             elif refusal := checked[name].refusal:
                 self.snapshot.unknown[f"dead letter topic {name}"] = refusal
 
-    def _check_access(self, clients: BrokerClients, part: str) -> None:
-        if self._access is not None:
-            generated = [each for each in self.snapshot.brokers if each.configs.get(CLUSTER_ID_KEY)]
-            self._access.collect(self.snapshot, clients.ask_each(part, ask_access, generated), self._settings.security)
+    def _begin_access_check(self, clients: BrokerClients, part: str) -> None:
+        """Its logins take many round trips on connections of their own, so the later parts run meanwhile."""
+        self._access_check = None
+        if (access := self._access) is None:
+            return
+        generated = [each for each in self.snapshot.brokers if each.configs.get(CLUSTER_ID_KEY)]
+        accesses = clients.ask_each(part, ask_access, generated)
+
+        def collect() -> None:
+            with self._recording_error(part):
+                access.collect(self.snapshot, accesses, self._settings.security)
+
+        self._access_check = Call(collect)
+        self._access_check.resume()
 
     # Sources other than the Kafka protocol.
 

@@ -9,8 +9,9 @@ from __future__ import annotations
 import socket
 import ssl
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from typing import Final, NamedTuple
 
 from admin.diagnosis.snapshot import Outcome, Probe
@@ -32,16 +33,20 @@ STEP_S: Final = 3.0
 """The timeout of one step: a connection or a response."""
 
 
-def probe_all(addresses: Sequence[Address], settings: Settings) -> dict[Address, Probe]:
-    """Probes the addresses concurrently."""
+def probe_all(
+    addresses: Sequence[Address], settings: Settings, kept: dict[Address, Connection] | None = None
+) -> dict[Address, Probe]:
+    """Probes the addresses concurrently. With `kept`, the connections that work stay open, and the caller owns them."""
     if not addresses:
         return {}
+    addresses = list(dict.fromkeys(addresses))
     with ThreadPoolExecutor(min(AT_ONCE, len(addresses))) as pool:
-        return dict(zip(addresses, pool.map(lambda each: probe(each, settings), addresses), strict=True))
+        return dict(zip(addresses, pool.map(lambda each: probe(each, settings, kept), addresses), strict=True))
 
 
-def probe(address: Address, settings: Settings) -> Probe:
+def probe(address: Address, settings: Settings, kept: dict[Address, Connection] | None = None) -> Probe:
     result = Probe(host=address.host, port=address.port, outcome=Outcome.ANSWERS)
+    keep = Connection.close if kept is None else partial(kept.__setitem__, address)
     address = resolve_override(address)
     try:
         found = socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)
@@ -50,11 +55,11 @@ def probe(address: Address, settings: Settings) -> Probe:
         return result
     result.ips = list(dict.fromkeys(str(each[4][0]) for each in found))
     try:
-        open_connection(address, lambda: STEP_S).close()
+        connected = open_connection(address, lambda: STEP_S)
     except OSError as error:
         result.outcome, result.said = _no_connection(error), error_text(error)
         return result
-    attempt = _attempt(address, settings.client_id, settings.security)
+    attempt = _attempt(address, settings.client_id, settings.security, connected, keep)
     result.outcome, result.said = _outcome(address, settings, attempt)
     result.cluster_id = attempt.cluster_id
     if settings.security.protocol in OVER_TLS or result.outcome is Outcome.WANTS_TLS:
@@ -73,21 +78,29 @@ class _Attempt(NamedTuple):
     certificate: bytes | None = None
 
 
-def _attempt(address: Address, client_id: str, security: Outgoing) -> _Attempt:
+def _attempt(
+    address: Address,
+    client_id: str,
+    security: Outgoing,
+    connected: socket.socket | None = None,
+    on_success: Callable[[Connection], object] = Connection.close,
+) -> _Attempt:
+    until_s = time.monotonic() + 2 * STEP_S
     try:
-        connection = Connection(address, client_id, time.monotonic, time.monotonic() + 2 * STEP_S, security)
+        connection = Connection(address, client_id, time.monotonic, until_s, security, connected=connected)
     except (OSError, UnsupportedVersionError) as error:
         return _Attempt(error=error)
-    try:
-        if not connection.knows(METADATA):
-            return _Attempt(agreed=True, is_controller=True)
-        response = connection.ask(MetadataRequest(topics=[]), time.monotonic() + STEP_S)
-        assert isinstance(response, MetadataResponse)
-        return _Attempt(agreed=True, cluster_id=response.cluster_id, certificate=connection.peer_certificate)
-    except (OSError, UnsupportedVersionError) as error:
-        return _Attempt(agreed=True, error=error)
-    finally:
+    if not connection.knows(METADATA):
         connection.close()
+        return _Attempt(agreed=True, is_controller=True)
+    try:
+        response = connection.ask(MetadataRequest(topics=[]), time.monotonic() + STEP_S)
+    except (OSError, UnsupportedVersionError) as error:
+        connection.close()
+        return _Attempt(agreed=True, error=error)
+    assert isinstance(response, MetadataResponse)
+    on_success(connection)
+    return _Attempt(agreed=True, cluster_id=response.cluster_id, certificate=connection.peer_certificate)
 
 
 def _outcome(address: Address, settings: Settings, attempt: _Attempt) -> tuple[Outcome, str]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections import defaultdict
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import Final
 
 from admin.diagnosis.broker_clients import BrokerClients, led_partitions
@@ -15,13 +16,12 @@ from client.any_group import find_of_type
 from client.client import Client
 from client.errors import ClientError, check
 from client.groups import NOT_READY, SHARE, STREAMS
-from client.offsets import EARLIEST, LATEST, Offset, offsets_from
-from client.range_reader import RangeReader
+from client.offsets import EARLIEST, LATEST, offsets_from
+from client.range_reader import RangePart, RangeReader
 from client.reader import FetchConfig
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
 from protocol.ids import TopicPartition
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
-from protocol.records.record import Record
 
 READ_TIMEOUT_S: Final = 3.0
 RESTLESS: Final = frozenset({"PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling"})
@@ -98,11 +98,10 @@ def _watch_unstable(
 def _recent_rebalances(client: Client, leader: int, snapshot: Snapshot) -> dict[str, list[Rebalance]]:
     """Returns the rebalances of the last minutes that the ends of a leader's partitions contain."""
     found: defaultdict[str, list[Rebalance]] = defaultdict(list)
-    for partition in led_partitions(snapshot, leader):
-        if partition.topic == GROUP_METADATA_TOPIC:
-            for rebalance in recent_rebalances(client, leader, partition):
-                if rebalance.timestamp_ms >= snapshot.taken_ms - RECENT_MS and not rebalance.is_harmless:
-                    found[rebalance.group].append(rebalance)
+    partitions = [each for each in led_partitions(snapshot, leader) if each.topic == GROUP_METADATA_TOPIC]
+    for rebalance in _read_rebalances(client, leader, partitions, RECORDS, BYTES_MAX) if partitions else ():
+        if rebalance.timestamp_ms >= snapshot.taken_ms - RECENT_MS and not rebalance.is_harmless:
+            found[rebalance.group].append(rebalance)
     return found
 
 
@@ -110,15 +109,25 @@ def recent_rebalances(
     client: Client, leader: int, partition: TopicPartition, records: int = RECORDS, bytes_max: int = BYTES_MAX
 ) -> list[Rebalance]:
     """Returns the rebalances in the last records of a `__consumer_offsets` partition."""
-    nowhere = Offset(0, -1)
-    end = offsets_from(client, leader, {partition: LATEST}).get(partition, nowhere).offset
-    if end == 0:
-        return []
-    start = offsets_from(client, leader, {partition: EARLIEST}).get(partition, nowhere).offset
-    try:
-        return list(rebalances(_read(client, partition, range(max(start, end - records), end), bytes_max)))
-    except ClientError:
-        return []  # The user may not be authorized to read this topic.
+    return _read_rebalances(client, leader, [partition], records, bytes_max)
+
+
+def _read_rebalances(
+    client: Client, leader: int, partitions: list[TopicPartition], records: int, bytes_max: int
+) -> list[Rebalance]:
+    starts, ends = client.map(
+        lambda at: offsets_from(client, leader, dict.fromkeys(partitions, at)), (EARLIEST, LATEST)
+    )
+    ranges = {
+        each: range(max(starts[each].offset if each in starts else 0, end.offset - records), end.offset)
+        for each, end in ends.items()
+    }
+    found: list[Rebalance] = []
+    with suppress(ClientError):  # The user may not be authorized to read this topic.
+        for parts in _read(client, ranges, bytes_max):
+            with suppress(ClientError):  # A damaged record hides no other partition.
+                found += list(rebalances(record for part in parts for record in part.records()))
+    return found
 
 
 def _why(last: Rebalance) -> str:
@@ -127,11 +136,14 @@ def _why(last: Rebalance) -> str:
     return ", ".join(parts)
 
 
-def _read(client: Client, partition: TopicPartition, offsets: range, bytes_max: int) -> Iterator[Record]:
-    """Stops early after `bytes_max`."""
-    config = FetchConfig(max_wait_ms=0, partition_bytes=min(FetchConfig().partition_bytes, bytes_max))
+def _read(client: Client, ranges: dict[TopicPartition, range], bytes_max: int) -> Iterator[list[RangePart]]:
+    """Yields the parts of each range. A range ends early after `bytes_max`."""
+    config = FetchConfig(max_wait_ms=0, partition_bytes=min(FetchConfig().partition_bytes, bytes_max), prefetches=False)
+    read: defaultdict[TopicPartition, list[RangePart]] = defaultdict(list)
     with RangeReader(client, config, READ_TIMEOUT_S) as reader:
-        for part in reader.read({partition: offsets}):
-            yield from part.records()
-            if (bytes_max := bytes_max - len(part.fetched.data)) <= 0:
-                return
+        for part in reader.read(ranges):
+            read[part.partition].append(part)
+            size = sum(len(each.fetched.data) for each in read[part.partition])
+            if size >= bytes_max or part.offsets.stop >= ranges[part.partition].stop:
+                reader.drop(part.partition)
+                yield read.pop(part.partition)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Final
 
@@ -34,6 +34,7 @@ was given a single mechanism on purpose, and who must not get a second password.
 
 def plan_users(client: Client, users: Mapping[str, User], plan: Plan, *, updates_passwords: bool) -> None:
     existing, count = describe_passwords(client) if users else {}, len(plan.changes)
+    passwords: list[Callable[[], None]] = []
     for name, user in users.items():
         present = existing.get(name, {})
         iterations = {each: MIN_ITERATIONS for each in user.mechanisms if each not in present}
@@ -50,18 +51,24 @@ def plan_users(client: Client, users: Mapping[str, User], plan: Plan, *, updates
         with plan.checking(user.place, f"user {name}"):
             if present and updates_passwords:
                 check_not_built_in(client, name)
-            password = user.read_password() if iterations else ""
-            for each, number in iterations.items():
-                new = {MECHANISMS[each]: NewPassword(password, number)}
-                plan.steps.append(partial(alter_passwords, client, name, new))
+            if iterations:
+                passwords.append(partial(_set_password, client, name, user.read_password(), iterations))
+    if passwords:
+        plan.steps.append(partial(client.gather, *passwords))
     if len(plan.changes) > count:
         with plan.checking(next(iter(users.values())).place, "users"):
             check_cluster_permission(client, Operation.ALTER)
 
 
+def _set_password(client: Client, name: str, password: str, iterations: Mapping[str, int]) -> None:
+    for mechanism, count in iterations.items():
+        alter_passwords(client, name, {MECHANISMS[mechanism]: NewPassword(password, count)})
+
+
 def plan_quotas(client: Client, wanted: Sequence[Quotas], plan: Plan) -> None:
     found = describe_quotas(client, {}, is_strict=False) if wanted else []
     existing = {frozenset(entity.items()): values for entity, values in found}
+    changes: list[Quotas] = []
     for place, entity, values in wanted:
         present = existing.get(frozenset(entity.items()), {})
         changed = {key: value for key, value in values.items() if present.get(key) != value}
@@ -70,9 +77,16 @@ def plan_quotas(client: Client, wanted: Sequence[Quotas], plan: Plan) -> None:
             plan.add(Change("quota", format_entity(entity), key, old, str(format_quota(value))))
         if changed:
             plan.warnings += [f"{place}: {each}" for each in find_ineffective_names(entity)]
-            with plan.checking(place, f"quota of {format_entity(entity)}"):
-                alter_quotas(client, entity, changed, validate_only=True)
-            plan.steps.append(partial(alter_quotas, client, entity, changed))
+            changes.append(Quotas(place, entity, changed))
+
+    def validate(change: Quotas) -> Callable[[], object]:
+        place, entity, values = change
+        with plan.checking(place, f"quota of {format_entity(entity)}"):
+            alter_quotas(client, entity, values, validate_only=True)
+        return partial(alter_quotas, client, entity, values)
+
+    if changes:
+        plan.steps.append(partial(client.gather, *client.map(validate, changes)))
 
 
 def existing_acls(client: Client) -> dict[Pattern, list[Entry]] | None:

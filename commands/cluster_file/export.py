@@ -9,7 +9,8 @@ import re
 import shlex
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from typing import Any
+from functools import partial
+from typing import Any, NamedTuple
 
 import yaml
 
@@ -23,7 +24,7 @@ from client.client import Client
 from client.configs import BROKER, GROUP, STATIC, TOPIC, Entry, Resource, config_resources, describe_configs
 from client.errors import ClientError, UnsupportedApiError
 from client.quotas import describe_quotas
-from client.schemas.registry import DEPTH_MAX, LATEST, Registry
+from client.schemas.registry import DEPTH_MAX, LATEST, Registry, Version
 from client.topics import all_topics
 from client.users import describe_passwords
 from commands.cluster_file.access import HALF_CREATED, existing_acls
@@ -32,10 +33,17 @@ from commands.cluster_file.document import FileError, Value
 from commands.cluster_file.inherited import InheritedSettings
 from commands.cluster_file.topics import CLUSTER, replica_counts
 from common.listing import some_of
+from common.read_ahead import read_ahead
 from config.restore_keys import RESTORE_KEYS, TAKE_OVER
 from protocol.acls import WILDCARD, ResourceType
 from protocol.internal_topics import INTERNAL_TOPICS
 from protocol.sasl.scram import MECHANISMS, MIN_ITERATIONS
+
+
+class _StoredSchema(NamedTuple):
+    version: Version
+    annotations: list[str]
+    level: str | None
 
 
 class Exporter:
@@ -43,6 +51,7 @@ class Exporter:
         self._client, self._registry, self._warn = client, registry, warn
         self._versions: dict[str, set[int]] = {}
         """The versions of each subject that are exported."""
+        self._stored: dict[tuple[str, int | str], _StoredSchema] = {}
         self._references: list[tuple[str, int, dict[str, object]]] = []
 
     def export(self) -> str:
@@ -51,13 +60,16 @@ class Exporter:
         cluster = self._config("cluster", "the cluster", describe_configs(client, [CLUSTER])[CLUSTER])
         if cluster.get("min.insync.replicas") == 1 and not self._has_higher_static_minimum():
             del cluster["min.insync.replicas"]  # A controller stores this default by itself.
+        sections: dict[str, Callable[[], object]] = {
+            "groups": lambda: dict(self._groups()),
+            "users": lambda: dict(self._users()),
+            "acls": lambda: list(self._acls()),
+            "quotas": lambda: dict(sorted(self._quotas())),
+        }
         content = {
             "cluster": cluster and {"config": cluster},
             "topics": dict(self._topics()),
-            "groups": dict(self._groups()),
-            "users": dict(self._users()),
-            "acls": list(self._acls()),
-            "quotas": dict(sorted(self._quotas())),
+            **client.map_by_key(lambda name: sections[name](), sections),
         }
         self._number_references()
         self._warn_of_other_settings()
@@ -70,17 +82,19 @@ class Exporter:
 
     def _has_higher_static_minimum(self) -> bool:
         """Whether a broker's own file sets min.insync.replicas above 1, so that the cluster's 1 is deliberate."""
-        for node in self._client.retry(self._client.view).nodes:
+        found = self._describe_brokers(["min.insync.replicas"])
+        synonyms = (each for entries in found.values() for entry in entries for each in entry.synonyms)
+        return any(each.source == STATIC and each.value != "1" for each in synonyms)
+
+    def _describe_brokers(self, keys: list[str] | None) -> dict[int, list[Entry]]:
+        def describe(node: int) -> list[Entry]:
             broker = Resource(BROKER, str(node))
-            entries = describe_configs(self._client, [broker], keys=["min.insync.replicas"], synonyms=True)[broker]
-            if any(each.source == STATIC and each.value != "1" for entry in entries for each in entry.synonyms):
-                return True
-        return False
+            return describe_configs(self._client, [broker], keys=keys, synonyms=keys is not None)[broker]
+
+        return self._client.map_by_key(describe, sorted(self._client.retry(self._client.view).nodes))
 
     def _warn_of_other_settings(self) -> None:
-        for node in sorted(self._client.retry(self._client.view).nodes):
-            broker = Resource(BROKER, str(node))
-            entries = describe_configs(self._client, [broker])[broker]
+        for node, entries in self._describe_brokers(None).items():
             own = {each.name for each in entries if SOURCES.get(each.config_source) == "broker"}
             if names := sorted(own - STATE_KEYS):
                 self._warn(f"left out: the settings of broker {node}: {some_of(names)}")
@@ -106,12 +120,15 @@ class Exporter:
         topics = [each for each in all_topics(self._client) if not (each.is_internal or each.name in INTERNAL_TOPICS)]
         resources = [Resource(TOPIC, each.name) for each in topics]
         brokers = sorted(self._client.retry(self._client.view).nodes)
-        by_broker = {each: describe_configs(self._client, resources, to=each) for each in brokers}
+        by_broker = self._client.map_by_key(lambda each: describe_configs(self._client, resources, to=each), brokers)
         configs, inherited = by_broker[brokers[0]], InheritedSettings(by_broker)
         replicas = replica_counts(self._client, topics)
         broker = Resource(BROKER, str(brokers[0]))
         default = describe_configs(self._client, [broker], keys=["default.replication.factor"])[broker]
         subjects = set(self._registry.subjects()) if self._registry is not None else set()
+        names = [name for topic in topics for end in SCHEMA_KEYS.values() if (name := topic.name + end) in subjects]
+        for name, stored in zip(names, read_ahead(partial(self._read_schema, version=LATEST), names), strict=True):
+            self._stored[name, LATEST] = stored
         for topic in topics:
             count, *others = replicas[topic.name]
             if others:
@@ -131,20 +148,25 @@ class Exporter:
         for warning in inherited.warnings():
             self._warn(warning)
 
-    def _schema(self, subject: str, version: int | str, depth: int) -> dict[str, object]:
+    def _read_schema(self, subject: str, version: int | str) -> _StoredSchema:
         assert self._registry is not None
+        found = self._registry.version(subject, version, deleted=version != LATEST)
+        return _StoredSchema(found, self._registry.annotations(subject, found.version), self._registry.level(subject))
+
+    def _schema(self, subject: str, version: int | str, depth: int) -> dict[str, object]:
         if depth > DEPTH_MAX:
             raise ClientError(f"The references of {subject} form a cycle, or a chain of more than {DEPTH_MAX}")
-        found = self._registry.version(subject, version, deleted=version != LATEST)
+        if (subject, version) not in self._stored:
+            self._stored[subject, version] = self._read_schema(subject, version)
+        found, keys, level = self._stored[subject, version]
         if found.version not in (seen := self._versions.setdefault(subject, set())):
             seen.add(found.version)
-            if keys := self._registry.annotations(subject, found.version):
+            if keys:
                 self._warn(f"left out: the {' and '.join(keys)} of {subject}, version {found.version}")
         references: dict[str, dict[str, object]] = {}
         for each in found.references or ():
             references[each.name] = {"subject": each.subject, **self._schema(each.subject, each.version, depth + 1)}
             self._references.append((each.subject, each.version, references[each.name]))
-        level = self._registry.level(subject)
         return _filled(
             {"type": found.schema_type, "compatibility": level, "text": found.schema, "references": references}
         )

@@ -7,17 +7,18 @@ use, so they are registered from the oldest to the newest.
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Sequence
-from functools import partial
+from functools import cache, partial
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from client.errors import ClientError
 from client.schemas.registry import Definition, Reference, Registry
-from commands.cluster_file.changes import UNDOES_DELETION, Change, Plan
+from commands.cluster_file.changes import UNDOES_DELETION, Change, Plan, is_temporary
 from commands.cluster_file.declarations import Subject
 from commands.cluster_file.history import schema_digest
 from commands.schemas.subjects import check, check_locally, live_versions, parse_versions, reasons_of, register
+from common.read_ahead import read_ahead
 from schemas import InvalidSchemaError, Schema, levels, parse
 
 
@@ -38,9 +39,17 @@ class SubjectPlanner:
         self._levels: dict[str, levels.Level] = {}
         self._new: dict[str, list[Schema]] = {}
         """The schemas that the plan adds to each subject."""
+        # One plan asks each of these once.
+        self._find = cache(registry.look_up)
+        self._versions_of = cache(partial(live_versions, registry))
+        self._level_of = cache(registry.level)
+        self._mode_of = cache(registry.mode)
 
     def plan(self, subjects: Sequence[Subject]) -> None:
         self._collect(subjects)
+        # The first goes alone, because the registry may have to start, and to check the login.
+        if subjects and self._prefetch(subjects[0]):
+            list(read_ahead(self._prefetch, subjects[1:]))
         for subject in subjects:
             with self._plan.checking(subject.place, f"subject {subject.name}"):
                 self._resolve(subject)
@@ -48,6 +57,20 @@ class SubjectPlanner:
             latest = max(declared.values(), key=lambda each: each.rank)
             with self._plan.checking(latest.place, f"subject {name}"):
                 self._check_stays_latest(latest)
+
+    def _prefetch(self, subject: Subject) -> bool:
+        """Returns False after a refusal, which the planning meets again and reports in its place."""
+        try:
+            if subject.level is not None:
+                self._level_of(subject.name)
+            if not subject.references and self._find(subject.name, subject.definition) is None:
+                self._mode_of(subject.name)
+            self._versions_of(subject.name)
+        except ClientError as error:
+            if is_temporary(error):
+                raise
+            return False
+        return True
 
     def _collect(self, subjects: Iterable[Subject]) -> None:
         for subject in subjects:
@@ -71,10 +94,7 @@ class SubjectPlanner:
                     f"the older schema at {each.place} is not registered, and would become the latest version of "
                     f"{latest.name}; refer to a version that the subject has"
                 )
-        if (
-            latest.is_of_topic
-            and (newest := max(live_versions(self._registry, latest.name), default=0)) > planned.version
-        ):
+        if latest.is_of_topic and (newest := max(self._versions_of(latest.name), default=0)) > planned.version:
             self._plan.undeclared.append(
                 f"{latest.place}: this schema is version {planned.version} of {latest.name}, "
                 f"and the newer version {newest} stays the latest"
@@ -100,7 +120,7 @@ class SubjectPlanner:
             return self._planned[key]
         references = {name: self._resolve(each) for name, each in subject.references.items()}
         definition = _with_references(subject, {name: each.version for name, each in references.items()})
-        found = None if definition is None else self._registry.look_up(subject.name, definition)
+        found = None if definition is None else self._find(subject.name, definition)
         imported = {name: each.schema for name, each in references.items()}
         try:
             schema = parse(subject.definition.schema_type, subject.definition.schema, imported, stored=bool(found))
@@ -111,7 +131,7 @@ class SubjectPlanner:
         return self._planned.setdefault(key, _Planned(schema, None if found is None else found.version))
 
     def _add_version(self, subject: Subject, schema: Schema, definition: Definition | None) -> None:
-        versions = live_versions(self._registry, subject.name)
+        versions = self._versions_of(subject.name)
         change = Change("schema", subject.name, "add a version" if versions else "create")
         if any(_identity(each) in self._withheld for each in subject.references.values()):
             change = change._replace(risk=UNDOES_DELETION)
@@ -126,7 +146,7 @@ class SubjectPlanner:
         self._plan.steps.append(partial(self._register, subject))
 
     def _check_mode(self, name: str, *refusing: str) -> None:
-        if (mode := self._registry.mode(name) or "").startswith(refusing):
+        if (mode := self._mode_of(name) or "").startswith(refusing):
             raise ClientError(f"{name} cannot be changed, because the registry has the mode {mode} for it")
 
     def _change_level(self, subject: Subject) -> bool:
@@ -134,7 +154,7 @@ class SubjectPlanner:
             return subject.name in self._levels
         if self._levels.get(subject.name, subject.level) != subject.level:
             raise ClientError(f"the file gives {subject.name} two compatibility levels")
-        if subject.name not in self._levels and (old := self._registry.level(subject.name)) != subject.level:
+        if subject.name not in self._levels and (old := self._level_of(subject.name)) != subject.level:
             self._check_mode(subject.name, "READONLY")
             self._levels[subject.name] = subject.level
             self._plan.add(Change("schema", subject.name, "compatibility", old, subject.level.value))

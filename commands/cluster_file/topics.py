@@ -140,7 +140,10 @@ class TopicPlanner:
         cluster = self._compare("cluster", CLUSTER.name, wanted.cluster.values, present, self._cluster_risk)
         defaults = {key: cluster[each] for key in _RELATED_KEYS if (each := TOPIC_SYNONYMS[key][0].name) in cluster}
         # Topics come before the cluster, so that a topic's own retention protects it from a shorter default.
-        later = [step for name in self._own_values for step in self._change_topic(name, defaults)]
+        changed = [name for name, values in self._own_values.items() if values]
+        planned = list(self._client.map(lambda name: self._change_topic(name, defaults), changed))
+        self._plan.steps += self._together(step for early, _ in planned for step in early)
+        later = self._together(step for _, late in planned for step in late)
         later += self._create_topics([name for name in wanted.topics if name not in declared], defaults)
         self._plan.steps += self._alter("cluster", CLUSTER, wanted.cluster.place, cluster) + later
         replicas = replica_counts(self._client, self._existing.values()) if declared else {}
@@ -150,9 +153,17 @@ class TopicPlanner:
         with self._plan.checking(next((each.place for each in wanted.groups.values()), ""), "groups"):
             with config_error_hints("group", {}):
                 configs = self._describe(GROUP, [name for name, each in wanted.groups.items() if each.values])
-            for name, config in configs.items():
-                values = self._compare("group", name, wanted.groups[name].values, config, lambda _: None)
-                self._plan.steps += self._alter("group", Resource(GROUP, name), wanted.groups[name].place, values)
+            altered = self._client.map(lambda name: self._change_group(name, configs[name]), configs)
+            self._plan.steps += self._together(step for steps in altered for step in steps)
+
+    def _change_group(self, name: str, config: Config) -> Steps:
+        wanted = self._wanted.groups[name]
+        values = self._compare("group", name, wanted.values, config, lambda _: None)
+        return self._alter("group", Resource(GROUP, name), wanted.place, values)
+
+    def _together(self, independent: Iterable[Callable[[], object]]) -> Steps:
+        steps = list(independent)
+        return [partial(self._client.gather, *steps)] if steps else []
 
     def _describe(
         self, kind: int, names: Iterable[str], keys: Sequence[str] | None = None, to: int = ANYONE
@@ -234,8 +245,8 @@ class TopicPlanner:
             alter_configs(self._client, resource, {**(given or {}), **values}, validate_only=True)
         return [partial(alter_configs, self._client, resource, values)]
 
-    def _change_topic(self, name: str, defaults: Mapping[str, str]) -> Steps:
-        """Plans the settings of an existing topic. Returns the steps that are only valid with the new `defaults`."""
+    def _change_topic(self, name: str, defaults: Mapping[str, str]) -> tuple[Steps, Steps]:
+        """Plans the settings of an existing topic. Returns the steps before and after the new `defaults`."""
         resource, place, values = Resource(TOPIC, name), self._wanted.topics[name].place, self._own_values[name]
         own = {key for key, each in self._configs[name].items() if SOURCES.get(each.config_source) == "topic"}
         inherited = {key: value for key, value in defaults.items() if key not in own and key not in values}
@@ -243,9 +254,9 @@ class TopicPlanner:
         if values and inherited and not self._is_valid(resource, values):
             # Only those that protect records from a new default must not wait for it.
             early = {key: value for key, value in values.items() if key in _TOPIC_KEY_OF.values()}
-        self._plan.steps += self._alter("topic", resource, place, early)
+        before = self._alter("topic", resource, place, early)
         late = {key: value for key, value in values.items() if key not in early}
-        return self._alter("topic", resource, place, late, {**inherited, **early})
+        return before, self._alter("topic", resource, place, late, {**inherited, **early})
 
     def _is_valid(self, resource: Resource, values: Mapping[str, str]) -> bool:
         try:

@@ -95,9 +95,11 @@ def _run_export(options: argparse.Namespace) -> int:
         client.retry(client.view)
         try:
             if not options.no_schemas:
-                with open_registry(options, is_dry_run=True) as probed:
+                with ExitStack() as probing:
+                    probed = probing.enter_context(open_registry(options, is_dry_run=True))
                     probed.level()
-                registry = stack.enter_context(open_registry(options, is_dry_run=True))
+                    stack.enter_context(probing.pop_all())
+                    registry = probed
         except ClientError as error:
             if named_url(options) is not None:
                 raise

@@ -60,9 +60,11 @@ def _run_get(options: argparse.Namespace) -> int:
 
 
 def _rows(client: Client, options: argparse.Namespace) -> Iterator[Row]:
-    for resource in _resolve_resources(client, options.kind, options.name):
+    resources = _resolve_resources(client, options.kind, options.name)
+    found = client.map(lambda each: describe_configs(client, [each])[each], resources)
+    for resource in resources:
         with config_error_hints(options.kind, {}):
-            entries = describe_configs(client, [resource])[resource]
+            entries = next(found)
         for row in entry_rows(_select_entries(entries, options)):
             yield {"kind": options.kind, "name": resource.name, **row}
 
@@ -86,16 +88,18 @@ def _run_change(options: argparse.Namespace) -> int:
     if not options.any_key:
         _check_keys(options.kind, keys)
     attempts = Attempts()
-    rows: list[Row] = []
     with client_of(options) as client:
-        for resource in _resolve_resources(client, options.kind, options.name):
-            with attempts.attempt(resource.name or options.kind):
-                problems = find_ineffective_changes(client, options.kind, resource, settings, removed)
-                with config_error_hints(options.kind, {**settings, **dict.fromkeys(removed)}):
-                    alter_configs(client, resource, settings, removed)
-                warn(*problems, *_risks_for_internal_topic(options.kind, resource.name, settings))
-                result = "set" if settings else "unset"
-                rows += [{"kind": options.kind, "name": resource.name, "key": key, "result": result} for key in keys]
+
+        def change(resource: Resource) -> list[Row]:
+            problems = find_ineffective_changes(client, options.kind, resource, settings, removed)
+            with config_error_hints(options.kind, {**settings, **dict.fromkeys(removed)}):
+                alter_configs(client, resource, settings, removed)
+            warn(*problems, *_risks_for_internal_topic(options.kind, resource.name, settings))
+            result = "set" if settings else "unset"
+            return [{"kind": options.kind, "name": resource.name, "key": key, "result": result} for key in keys]
+
+        resources = _resolve_resources(client, options.kind, options.name)
+        rows = attempts.run_each(client, change, resources, lambda each: each.name or options.kind)
         if options.kind == "group" and rows:
             warn(*check_group_settings(client, settings))
     named = () if options.kind == "cluster" else (Column("name", options.kind),)

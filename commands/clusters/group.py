@@ -167,8 +167,7 @@ def _run_describe(options: argparse.Namespace) -> int:
         may_lack_groups = not reader.is_complete and any(
             is_pattern(each) or each not in names for each in options.names
         )
-        for index, name in enumerate(names):
-            row = _group_row(client, name, reader)
+        for index, row in enumerate(client.map(lambda name: _group_row(client, name, reader), names)):
             facts, members, partitions = _TABLES[row.get("type")]
             if index and form is OutputMode.TABLE:
                 print()
@@ -261,14 +260,15 @@ def _plan_seek(client: Client, positions: Offsets, options: argparse.Namespace) 
 
 def _run_delete(options: argparse.Namespace) -> int:
     attempts = Attempts()
-    rows: list[Row] = []
     with client_of(options) as client:
         names = list(_find_groups(client, options.names))
         confirm(f"Delete {describe_names(names, 'group')} with all offsets?", options.yes)
-        for name in names:
-            with attempts.attempt(name):
-                delete_group(client, name)
-                rows.append({"group": name, "result": "deleted"})
+
+        def delete(name: str) -> list[Row]:
+            delete_group(client, name)
+            return [{"group": name, "result": "deleted"}]
+
+        rows = attempts.run_each(client, delete, names)
     show(rows, (Column("group"), Column("result")), output_format(options))
     return attempts.code
 
@@ -317,11 +317,13 @@ def _run_export(options: argparse.Namespace) -> int:
     from client.any_group import positions_of
 
     with client_of(options) as client:
+        groups = _find_groups(client, options.names)
+        found = client.map(lambda group: positions_of(client, group.id, group.type), groups.values())
         rows = (
             {"group": name, **partition._asdict(), "offset": position.offset}
             | ({"type": SHARE} if group.type == SHARE else {})  # `import` must create a group of that type.
-            for name, group in _find_groups(client, options.names).items()
-            for partition, position in sorted(positions_of(client, name, group.type).items())
+            for (name, group), positions in zip(groups.items(), found, strict=True)
+            for partition, position in sorted(positions.items())
         )
         show(rows, _EXPORT_COLUMNS, output_format(options))
     return OK
@@ -362,13 +364,13 @@ def _change_offsets(
     --dry-run stops before asking. `new_types` maps each group to the type that it gets if it does not exist yet."""
     from client.any_group import set_positions
 
-    existing = {group: require_empty_group(client, group) for group in new_types}
+    existing = client.map_by_key(lambda group: require_empty_group(client, group), new_types)
     types = {group: existing[group] or new_type for group, new_type in new_types.items()}
     for group, group_type in types.items():
         if options.share and group_type != SHARE:
             raise ClientError(f"Group {group} is a {group_type} group, and cannot become a share group")
-    now = {group: offsets_of_group(client, group, group_type) for group, group_type in types.items()}
-    plans = {group: plan(group, now[group]) for group in types}
+    now = client.map_by_key(lambda group: offsets_of_group(client, group, types[group]), types)
+    plans = client.map_by_key(lambda group: plan(group, now[group]), types)
     show(
         (row for group in types for row in _change_rows(group, now[group], plans[group])),
         _CHANGE_COLUMNS,
@@ -382,8 +384,7 @@ def _change_offsets(
     if options.dry_run:
         return OK
     confirm(f"Set these offsets of {describe_names(list(types), 'group')}?", options.yes)
-    for group, offsets in plans.items():
-        set_positions(client, group, types[group], offsets)
+    client.map_by_key(lambda group: set_positions(client, group, types[group], plans[group]), plans)
     return OK
 
 

@@ -135,9 +135,12 @@ _COLUMNS = (Column("subject"), Column("version", is_number=True), Column("id", i
 
 
 def _run_list(options: argparse.Namespace) -> int:
+    from common.read_ahead import read_ahead
+
     with open_registry(options) as registry:
         subjects = match_names(options.names, set(registry.subjects(deleted=options.deleted)), "subject")
-        rows = (row for subject in subjects for row in _version_rows(registry, subject, options))
+        found = read_ahead(lambda subject: list(_version_rows(registry, subject, options)), subjects)
+        rows = (row for of_subject in found for row in of_subject)
         show(rows, (*_COLUMNS, Column("deleted")) if options.deleted else _COLUMNS, output_format(options))
     return OK
 

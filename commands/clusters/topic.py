@@ -174,7 +174,8 @@ def _readable_settings(client: Client, topics: Collection[str]) -> dict[str, lis
         return {resource.name: entries for resource, entries in found.items()}
 
     if (readable := describe(topics)) is None:
-        readable = {name: found[name] for name in topics if (found := describe([name]))}
+        singly = client.map_by_key(lambda name: describe([name]), topics)
+        readable = {name: found[name] for name, found in singly.items() if found}
         denied = [name for name in topics if name not in readable]
         client.warn(f"the settings of {some_of(denied)} are not shown: this user lacks describe-configs")
     return readable
@@ -244,23 +245,24 @@ def _run_create(options: argparse.Namespace) -> int:
             usage_error(options, f"{name} {count}: it must be at least 1")
     settings = dict(options.settings)
     attempts = Attempts()
-    rows: list[Row] = []
     with client_of(options) as client:
-        for name in dict.fromkeys(options.names):
-            with attempts.attempt(name):
-                is_new = True
-                try:
-                    with config_error_hints("topic", settings):
-                        _, given = create_topic(client, NewTopic(name, partitions, replicas, configs=settings))
-                    if 0 < replicas < given:
-                        warn(f"{name} has {given} replicas, which is the cluster's minimum for this user")
-                except RefusedError as error:
-                    if error.code != ErrorCode.TOPIC_ALREADY_EXISTS or not options.if_not_exists:
-                        raise
-                    is_new = False
-                    if settings or options.partitions or options.replicas:
-                        warn(f"{name} exists, and keeps its partitions, replicas and settings")
-                rows.append({"topic": name, "result": "created" if is_new else "exists already"})
+
+        def create(name: str) -> list[Row]:
+            is_new = True
+            try:
+                with config_error_hints("topic", settings):
+                    _, given = create_topic(client, NewTopic(name, partitions, replicas, configs=settings))
+                if 0 < replicas < given:
+                    warn(f"{name} has {given} replicas, which is the cluster's minimum for this user")
+            except RefusedError as error:
+                if error.code != ErrorCode.TOPIC_ALREADY_EXISTS or not options.if_not_exists:
+                    raise
+                is_new = False
+                if settings or options.partitions or options.replicas:
+                    warn(f"{name} exists, and keeps its partitions, replicas and settings")
+            return [{"topic": name, "result": "created" if is_new else "exists already"}]
+
+        rows = attempts.run_each(client, create, dict.fromkeys(options.names))
     show(rows, (Column("topic"), Column("result")), output_format(options))
     return attempts.code
 
@@ -273,26 +275,26 @@ def _run_alter(options: argparse.Namespace) -> int:
     if not (settings or options.unset or options.partitions is not None):
         usage_error(options, "name a change: -c KEY=VALUE, --unset KEY, or --partitions N")
     attempts = Attempts()
-    rows: list[Row] = []
     with client_of(options) as client:
-        for name in _find_topics(client, options.names):
-            with attempts.attempt(name):
-                if settings or options.unset:
-                    resource = Resource(TOPIC, name)
-                    problems = find_ineffective_changes(client, "topic", resource, settings, options.unset)
-                    with config_error_hints("topic", {**settings, **dict.fromkeys(options.unset)}):
-                        alter_configs(client, resource, settings, options.unset)
-                    warn(*problems)
-                if options.partitions is not None:
-                    add_partitions(client, {name: options.partitions})
-                rows.append({"topic": name, "result": "changed"})
+
+        def alter(name: str) -> list[Row]:
+            if settings or options.unset:
+                resource = Resource(TOPIC, name)
+                problems = find_ineffective_changes(client, "topic", resource, settings, options.unset)
+                with config_error_hints("topic", {**settings, **dict.fromkeys(options.unset)}):
+                    alter_configs(client, resource, settings, options.unset)
+                warn(*problems)
+            if options.partitions is not None:
+                add_partitions(client, {name: options.partitions})
+            return [{"topic": name, "result": "changed"}]
+
+        rows = attempts.run_each(client, alter, _find_topics(client, options.names))
     show(rows, (Column("topic"), Column("result")), output_format(options))
     return attempts.code
 
 
 def _run_delete(options: argparse.Namespace) -> int:
     attempts = Attempts()
-    rows: list[Row] = []
     with client_of(options) as client:
         names = _find_topics(client, options.names, if_exists=options.if_exists)
         _warn_of_internal(names)
@@ -300,10 +302,12 @@ def _run_delete(options: argparse.Namespace) -> int:
             confirm(
                 f"Delete {describe_names(names, 'topic')} with {_record_count_text(client, names)}?", is_agreed=False
             )
-        for name in names:
-            with attempts.attempt(name):
-                delete_topics(client, [name])
-                rows.append({"topic": name, "result": "deleted"})
+
+        def delete(name: str) -> list[Row]:
+            delete_topics(client, [name])
+            return [{"topic": name, "result": "deleted"}]
+
+        rows = attempts.run_each(client, delete, names)
     show(rows, (Column("topic"), Column("result")), output_format(options))
     if not names:
         note("Nothing was deleted: there is no such topic.", output_format(options))

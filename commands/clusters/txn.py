@@ -112,7 +112,7 @@ _PARTITIONS = (Column("topic"), Column("partition", is_number=True))
 def _run_describe(options: argparse.Namespace) -> int:
     with client_of(options) as client:
         names = _find_ids(client, options.names)
-        rows = (_transaction_row(describe_transaction(client, name)) for name in names)
+        rows = client.map(lambda name: _transaction_row(describe_transaction(client, name)), names)
         show_details(rows, _FACTS, {"partitions": _PARTITIONS}, output_format(options))
     return OK
 

@@ -174,14 +174,16 @@ def _describe(client: Client, kind: str, name: str | None, *, is_all: bool) -> N
     if name is not None and not is_all and not _is_there(client, kind, name):
         print(f"The {kind[:-1]} '{escape(name)}' doesn't exist and doesn't have dynamic config.")
         return
-    for each in _names(client, kind) if name is None else [name]:
+    names = _names(client, kind) if name is None else [name]
+    entries = client.map(lambda each: list(_entries(client, kind, each, is_all=is_all)), names)
+    for each in names:
         which = "All" if is_all else "Dynamic"
         print(
             f"Default configs for {kind} in the cluster are:"
             if each == DEFAULT
             else f"{which} configs for {kind[:-1]} {escape(each)} are:"
         )
-        for entry in _entries(client, kind, each, is_all=is_all):
+        for entry in next(entries):
             synonyms = ", ".join(
                 f"{_SOURCES.get(it.source)}:{it.name}={_format_value(it.value)}" for it in entry.synonyms
             )

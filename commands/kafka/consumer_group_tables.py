@@ -21,8 +21,11 @@ STABLE: Final = "Stable"
 
 
 def describe(client: Client, names: Sequence[str], options: ParsedOptions) -> None:
-    groups = [_describe_group(client, name) for name in sorted(names)]
+    groups = list(client.map(lambda name: _describe_group(client, name), sorted(names)))
     is_verbose = options.has("verbose")
+    shows_offsets = not (options.has("members") or options.has("state"))
+    with_offsets = [each for each in groups if shows_offsets and each.state != DEAD]
+    offset_tables = client.map(lambda group: _offsets(client, group, is_verbose), with_offsets)
     for group in groups:
         if group.state == DEAD:
             print(f"\nError: Consumer group '{escape(group.id)}' does not exist.")
@@ -32,7 +35,7 @@ def describe(client: Client, names: Sequence[str], options: ParsedOptions) -> No
         elif options.has("state"):
             table = _state(group, is_verbose)
         else:
-            table = _offsets(client, group, is_verbose)
+            table = next(offset_tables)
         _print_state(group)
         if table:
             print_apart(table)

@@ -101,11 +101,13 @@ def health(client: Client) -> Row:
 
 def _cluster_files(client: Client, brokers: Collection[int]) -> list[ApplyStatus]:
     """Without a broker whose advertised address works, it asks at the bootstrap address."""
-    found = []
-    for broker in brokers or [ANYONE]:
+
+    def describe(broker: int) -> ApplyStatus | None:
         with client.timeout(BROKER_TIMEOUT_S), suppress(UnreachableError):  # The other checks report that.
-            found.append(describe_apply_status(client, broker))
-    return [each for each in found if each is not None]
+            return describe_apply_status(client, broker)
+        return None
+
+    return [each for each in client.map(describe, brokers or [ANYONE]) if each is not None]
 
 
 def _await_cluster_files(client: Client, unreachable: Set[int]) -> list[ApplyStatus]:
@@ -121,15 +123,9 @@ def _await_cluster_files(client: Client, unreachable: Set[int]) -> list[ApplySta
 
 def _directories(client: Client, nodes: Collection[int]) -> tuple[list[Directory], dict[int, UnreachableError]]:
     """Also returns the brokers that do not respond. They stay in the ISR until their sessions expire."""
-    found: list[Directory] = []
-    unreachable = {}
-    for broker in nodes:
-        with client.timeout(BROKER_TIMEOUT_S):
-            directories, failures = describe_log_dirs(client, [broker])
-        found += directories
-        if isinstance(failure := failures.get(broker), UnreachableError):
-            unreachable[broker] = failure
-    return found, unreachable
+    with client.timeout(BROKER_TIMEOUT_S):
+        found, failures = describe_log_dirs(client, nodes)
+    return found, {broker: each for broker, each in failures.items() if isinstance(each, UnreachableError)}
 
 
 def _count_under_min_isr(client: Client, topics: Collection[Topic]) -> int | None:
@@ -152,21 +148,24 @@ def _count_unusable(client: Client, topics: Collection[Topic], unreachable: Set[
         for each in topic.partitions:
             if each.leader is not None and each.leader not in unreachable:
                 led[each.leader].append(TopicPartition(topic.name, each.number))
-    count = 0
-    for leader, partitions in led.items():
+
+    def count(leader: int) -> int:
         with suppress(UnreachableError):  # The controller is the authority on whether a broker is alive.
-            count += len(unusable_logs(client, leader, partitions))
-    return count
+            return len(unusable_logs(client, leader, led[leader]))
+        return 0
+
+    return sum(client.map(count, led))
 
 
 def _ask_scrubbers(client: Client, brokers: Collection[int]) -> dict[int, ScrubStatus]:
     """Leaves out the brokers that do not tell: Apache Kafka does not, and the user needs DescribeConfigs."""
-    found: dict[int, ScrubStatus] = {}
-    for broker in brokers:
+
+    def ask(broker: int) -> list[ScrubStatus]:
         with client.timeout(BROKER_TIMEOUT_S), suppress(UnreachableError, RefusedError):
-            for status in ask_status(client, broker, SCRUB_STATUS_KEY, ScrubStatus):
-                found[broker] = status
-    return found
+            return list(ask_status(client, broker, SCRUB_STATUS_KEY, ScrubStatus))
+        return []
+
+    return {broker: status for broker, found in client.map_by_key(ask, brokers).items() for status in found}
 
 
 def _quorum(client: Client, expected: Set[int]) -> tuple[Row, Set[int]]:

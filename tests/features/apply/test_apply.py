@@ -145,8 +145,8 @@ def test_two_runs_with_the_same_plan_do_no_harm(target):
 
 
 def test_unchanged_topics_cost_no_requests(target, monkeypatch):
-    asked, ask, counts = [], Connection.ask, []
-    monkeypatch.setattr(Connection, "ask", lambda *arguments: asked.append(arguments[1]) or ask(*arguments))
+    asked, ask, counts = [], Connection._encode, []
+    monkeypatch.setattr(Connection, "_encode", lambda *arguments: asked.append(arguments[1]) or ask(*arguments))
     for count in (2, 200):
         text = "topics:\n" + "".join(f"  t{n}: {{replicas: 1, config: {{retention.ms: 5}}}}\n" for n in range(count))
         assert target.apply(text).code == 0

@@ -54,14 +54,14 @@ def is_no_probe(request):
 
 def collect(cluster, silent=(), is_affected=is_no_probe):
     """The requests time out at once, and no others ever do."""
-    ports, ask = {cluster.brokers[each].port for each in silent}, Connection.ask
+    ports, ask = {cluster.brokers[each].port for each in silent}, Connection._encode
 
     def ask_or_time_out(connection, request, *rest, **options):
         if connection.address.port in ports and request.SPEC.key != 18 and is_affected(request):
             raise TimeoutError("timed out")
         return ask(connection, request, *rest, **options)
 
-    with without_socket_timeouts(), patch.object(Connection, "ask", ask_or_time_out):
+    with without_socket_timeouts(), patch.object(Connection, "_encode", ask_or_time_out):
         return cluster.collect(WITHOUT_RETRIES)
 
 
