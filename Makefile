@@ -15,7 +15,7 @@ PACKAGES := admin barnabas broker client commands common config credentials fsck
 .PHONY: kafka-tests bench stalls soak soak-kills soak-secured soak-transactions ecosystem kerberos bridge docs wheel wheels compose-test
 .PHONY: bench-backup tiering-kafka bench-tiering
 .PHONY: ci ci-long ci-docker test-macos lock audit package release publish-containers publish-packages
-.PHONY: bench-capacity bench-fleet bench-groups churn directories zookeeper discovery pythons oldest-libraries fuzz mutants
+.PHONY: bench-capacity bench-distance bench-fleet bench-groups churn directories zookeeper discovery pythons oldest-libraries fuzz mutants
 
 help:
 	@echo "make run        start a node on 127.0.0.1:9092, with its data in ./data"
@@ -160,6 +160,9 @@ bench: setup
 
 bench-capacity: setup
 	$(BIN)/python -m bench.capacity --write $(CAPACITY)
+
+bench-distance: setup
+	$(BIN)/python -m bench.distance --write $(DISTANCE)
 
 bench-fleet: setup
 	$(BIN)/python -m bench.fleet --write $(FLEET)

@@ -14,8 +14,8 @@ from tests.support.processes import end_of
 class Client:
     """Runs the jobs of BenchClient.java one at a time, and returns their measurements by name."""
 
-    def __init__(self, directory: Path) -> None:
-        command = ["java", "-Xms1g", "-Xmx1g", "-cp", f"{programs()}:{kafka_libs()}/*", "BenchClient"]
+    def __init__(self, directory: Path, program: str = "BenchClient") -> None:
+        command = ["java", "-Xms1g", "-Xmx1g", "-cp", f"{programs()}:{kafka_libs()}/*", program]
         self._process = subprocess.Popen(
             command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True
         )

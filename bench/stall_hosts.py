@@ -48,12 +48,12 @@ class KafkaOnHost(ServerProcess):
 def measure_on_hosts(row: HostRow, server: str, directory: Path, jvm: Sequence[str]) -> Repeat:
     with ExitStack() as stack:
         hosts = stack.enter_context(network_hosts(directory, has_own_devices=row.fault is hang_device))
-        _set_up(hosts)
+        set_up_hosts(hosts, APPLICATION)
         if server == "kafka":
             _switch_to_kafka(hosts, jvm, stack)
         addresses = [f"{each.address}:{REPLICATION_PORT}" for each in hosts]
         admin = stack.enter_context(connect_with_key(read_key(hosts[0].key), addresses))
-        until(lambda: _is_in_sync(admin), "all nodes are alive")
+        until(lambda: is_in_sync(admin), "all nodes are alive")
         leader = row.leads([each.id for each in hosts], describe_quorum(admin, of_controllers=False)[0].leader_id)
 
         files = directory / APPLICATION
@@ -72,7 +72,7 @@ def measure_on_hosts(row: HostRow, server: str, directory: Path, jvm: Sequence[s
                 time.sleep(LASTING_S)
 
         stalls = measure_stalls(clients, strike)
-        until(lambda: _is_in_sync(admin), "all replicas are in sync again")
+        until(lambda: is_in_sync(admin), "all replicas are in sync again")
         reader = {**consumer, "group.id": f"{APPLICATION}.count"}
         counts = [
             count_records(bootstrap, topic, each.end(), reader) for each, topic in zip(clients, topics, strict=True)
@@ -80,13 +80,13 @@ def measure_on_hosts(row: HostRow, server: str, directory: Path, jvm: Sequence[s
         return build_repeat(stalls, counts)
 
 
-def _set_up(hosts: Sequence[NetworkHost]) -> None:
+def set_up_hosts(hosts: Sequence[NetworkHost], application: str) -> None:
     first, *others = hosts
     first.init()
     for each in others:
         each.join(each.id, first)
     first.run("cluster", "grow")
-    first.run("client", APPLICATION)
+    first.run("client", application)
 
 
 def _switch_to_kafka(hosts: Sequence[NetworkHost], jvm: Sequence[str], stack: ExitStack) -> None:
@@ -101,7 +101,7 @@ def _switch_to_kafka(hosts: Sequence[NetworkHost], jvm: Sequence[str], stack: Ex
         process.await_ready()
 
 
-def _is_in_sync(admin: Client) -> bool:
+def is_in_sync(admin: Client) -> bool:
     partitions = [each for topic in all_topics(admin) for each in topic.partitions]
     is_complete = len(admin.retry(admin.fresh_view).nodes) == 3
     return is_complete and all(len(each.isr) == len(each.replicas) for each in partitions)

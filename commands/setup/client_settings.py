@@ -31,14 +31,19 @@ _JAVA: Final = {
     # before retry.backoff.ms allows that request, and may keep doing so for minutes.
     "reconnect.backoff.ms": "500",
     "reconnect.backoff.max.ms": "2000",
+    # The kernel sizes them. Java's own sizes allow only about 100 KB per round trip.
+    "receive.buffer.bytes": "-1",
+    "send.buffer.bytes": "-1",
 }
+_FETCH_LIMIT: Final = {"fetch.max.bytes": str(3 << 20)}
+"""Three brokers can send this over 10 Mbit/s within the request timeout. They cannot see a slow link behind a proxy."""
 _LIBRDKAFKA: Final = {
     "topic.metadata.refresh.interval.ms": str(_REFRESH_MS),
     "metadata.max.age.ms": "900000",  # Otherwise librdkafka forgets all leaders after three failed refreshes.
     "socket.connection.setup.timeout.ms": str(_CONNECT_TIMEOUT_MS),
 }
 _LIBRDKAFKA_SHARED: Final = {**_LIBRDKAFKA, "check.crcs": "true"}
-_LIBRDKAFKA_CONSUMER: Final = {**_LIBRDKAFKA_SHARED, "socket.timeout.ms": str(_REQUEST_TIMEOUT_MS)}
+_LIBRDKAFKA_CONSUMER: Final = {**_LIBRDKAFKA_SHARED, **_FETCH_LIMIT, "socket.timeout.ms": str(_REQUEST_TIMEOUT_MS)}
 _LIBRDKAFKA_PRODUCER: Final = {
     **_LIBRDKAFKA,
     "socket.timeout.ms": str(_REQUEST_TIMEOUT_MS),
@@ -94,17 +99,21 @@ def _build_java_files(access: ClusterAccess, user: str, password: str) -> dict[s
         "java.properties": ClientFile(
             "Java, Kafka Streams, Flink, and `barnabas ... --command-config`",
             {"bootstrap.servers": servers, **java},
-            _JAVA,
+            _JAVA | _FETCH_LIMIT,
         ),
         "spring.properties": ClientFile(
             "Spring Boot",
             {"spring.kafka.bootstrap-servers": servers, **_add_prefixes(java, _SPRING_PREFIX)},
-            _add_prefixes(_JAVA, _SPRING_PREFIX),
+            _add_prefixes(_JAVA | _FETCH_LIMIT, _SPRING_PREFIX),
         ),
         "connect.properties": ClientFile(
             "Kafka Connect and MirrorMaker 2",
             {"bootstrap.servers": servers, **_add_prefixes(security, *_CONNECT_PREFIXES)},
-            {**_add_prefixes(_JAVA, *_CONNECT_PREFIXES), "producer.enable.idempotence": "true"},
+            {
+                **_add_prefixes(_JAVA, *_CONNECT_PREFIXES),
+                **_add_prefixes(_FETCH_LIMIT, "consumer."),
+                "producer.enable.idempotence": "true",
+            },
             since_version=2,
         ),
     }

@@ -14,7 +14,7 @@ import os
 import shutil
 import subprocess
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 
 from tests.support.needs import needs_linux, needs_tool
@@ -33,6 +33,19 @@ def _set_namespace(descriptor: int) -> None:
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.setns(descriptor, CLONE_NEWNET) != 0:
         raise OSError(ctypes.get_errno(), "setns")
+
+
+@contextmanager
+def inside_namespace(path: Path | str) -> Iterator[None]:
+    own = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
+    there = os.open(path, os.O_RDONLY)
+    try:
+        _set_namespace(there)
+        yield
+    finally:
+        _set_namespace(own)
+        os.close(own)
+        os.close(there)
 
 
 class Network:
@@ -78,17 +91,8 @@ class Network:
         """Returns the prefix for a command that runs on the host."""
         return ["ip", "netns", "exec", self.namespace(host)]
 
-    @contextmanager
-    def inside(self, host: int = 0) -> Iterator[None]:
-        own = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
-        there = os.open(NAMESPACES / self.namespace(host), os.O_RDONLY)
-        try:
-            _set_namespace(there)
-            yield
-        finally:
-            _set_namespace(own)
-            os.close(own)
-            os.close(there)
+    def inside(self, host: int = 0) -> AbstractContextManager[None]:
+        return inside_namespace(NAMESPACES / self.namespace(host))
 
     def cut(self, one: int, other: int) -> None:
         for here, there in ((one, other), (other, one)):

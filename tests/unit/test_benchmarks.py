@@ -18,6 +18,7 @@ from bench.capacity.load import ResponseError
 from bench.capacity.measure import FLOOR, Plan, Round, Series, is_stable, measure
 from bench.capacity.rows import ROWS
 from bench.capacity.workload import Client
+from bench.distance import page as distance_page
 from bench.fleet import page as fleet_page
 from bench.generated_rows import GENERATED_ROWS
 from bench.pages import NOT_MEASURED, ROOT
@@ -163,6 +164,7 @@ def test_the_pages_show_the_stored_results():
     measured += fleet_page.sections(Results(fleet_page.DATA))
     measured += aged.section(Results(aged.DATA)), starts.section(Results(starts.DATA))
     measured.append(durable.section(results.load(data=durable.DATA)))
+    measured.append(distance_page.section(Results(distance_page.DATA)))
     measured.append(transaction_syncs.section(Results(transaction_syncs.DATA)))
     for section in *results.sections(results.load()), *measured:
         assert section.applied() == (ROOT / section.page).read_text(), (section.page, section.name)

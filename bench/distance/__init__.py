@@ -1,0 +1,1 @@
+"""Measures what distance costs, with delayed packets between network namespaces."""
