@@ -341,6 +341,10 @@ class World:
         return [name for name, least in self.plan.floor.items() if self.counts[name] < least]
 
     def _tick(self) -> None:
+        if self.plan.has_quiet_producers:
+            # After a crash, producers expire by their segment's modification time, which is otherwise the node's start.
+            for machine, node in running(self.machines):
+                machine.disk.now_ms = node._environment.clock.wall_ms()
         for check in self.checks:
             check.watch()
         if self.register.violations:
