@@ -14,7 +14,7 @@ PACKAGES := admin barnabas broker client commands common config credentials fsck
 .PHONY: help setup run cluster check format test test-all long unit conformance conformance-table secured-table tools-table crash sim
 .PHONY: kafka-tests bench stalls soak soak-kills soak-secured soak-transactions ecosystem kerberos bridge docs wheel wheels compose-test
 .PHONY: bench-backup tiering-kafka bench-tiering
-.PHONY: ci ci-long ci-docker test-macos lock audit package release publish-containers publish-packages
+.PHONY: site ci ci-long ci-docker test-macos lock audit package release publish-containers publish-packages
 .PHONY: bench-capacity bench-distance bench-fleet bench-groups churn directories zookeeper discovery pythons oldest-libraries fuzz mutants
 
 help:
@@ -32,6 +32,7 @@ help:
 	@echo "make bench      compare the speed with Apache Kafka's (up to an hour); make bench-capacity, per core (20 minutes)"
 	@echo
 	@echo "make docs       regenerate the generated pages, config/attributes.py and the chart's version"
+	@echo "make site       build the manual, with a search, into dist/site"
 	@echo "make wheel      build a wheel for this machine; make wheels builds them for Linux on x86-64 and arm64"
 	@echo "make package    build one file that installs or upgrades a Linux server; needs micromamba"
 	@echo "make release    check and build the package, the wheels, the sdist, the image and the chart; it publishes nothing"
@@ -227,6 +228,10 @@ docs: setup
 	$(BIN)/python -m tests.kafka.conformance.differences
 	$(BIN)/python -m tests.kafka.upstream_suite.table
 	$(BIN)/python -m tests.kafka.conformance.table
+
+# With REPOSITORY_URL, links to source files lead there.
+site: setup
+	$(BIN)/mkdocs build --config-file docs/site/mkdocs.yml
 
 wheel: setup
 	$(BIN)/pip wheel --quiet --no-deps --wheel-dir $(DIST) .

@@ -1,4 +1,4 @@
-# Publishes a tag. CONTRIBUTING.md says what the repository needs for that. Only the last three jobs can write anywhere,
+# Publishes a tag. CONTRIBUTING.md says what the repository needs for that. Only the last four jobs can write anywhere,
 # and they install no dependencies.
 name: Release
 
@@ -45,6 +45,37 @@ jobs:
           name: release-${{ matrix.architecture }}
           path: dist/release
           if-no-files-found: error
+
+  site:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.11"
+      - run: make site
+        env:
+          REPOSITORY_URL: ${{ github.server_url }}/${{ github.repository }}
+      - uses: actions/upload-pages-artifact@v3
+        with:
+          path: dist/site
+
+  pages:
+    if: vars.PUBLISH_SITE == 'true'
+    needs: [test, build, site]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    environment: github-pages
+    permissions:
+      id-token: write
+      pages: write
+    steps:
+      - uses: actions/deploy-pages@v4
 
   python:
     needs: [test, build]

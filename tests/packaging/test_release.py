@@ -160,9 +160,15 @@ def test_workflows_run_only_make_and_write_only_to_publish():
         for name, job in workflow["jobs"].items():
             commands += [step["run"] for step in job.get("steps", ()) if "run" in step]
             permissions = job.get("permissions", workflow["permissions"])
-            writers |= {scope: f"{path.stem} {name}" for scope, access in permissions.items() if access == "write"}
+            if scopes := [scope for scope, access in permissions.items() if access == "write"]:
+                writers[f"{path.stem} {name}"] = scopes
     assert {re.fullmatch(r"make (\S+)( \w+=\S+)*", command)[1] for command in commands} - targets == {'"$TARGET"'}
-    assert writers == {"id-token": "release python", "packages": "release containers", "contents": "release packages"}
+    assert writers == {
+        "release python": ["id-token"],
+        "release containers": ["packages"],
+        "release packages": ["contents"],
+        "release pages": ["id-token", "pages"],
+    }
 
 
 def test_git_ignores_the_passwords_of_the_secure_example():

@@ -57,3 +57,20 @@ def test_each_test_finds_its_blocks():
         assert found, (path, title)
         if isinstance(target, ast.Tuple | ast.List) and "*" not in ast.unparse(target):
             assert len(found) == len(target.elts), (path, title)
+
+
+CITED_BY_RELEASES = {
+    "containers": ["In place of Redpanda"],
+    "install": ["On a server"],
+    "repair": ["Records of a stray log", "Two histories of metadata"],
+    "security": ["ACLs"],
+    "setup-by-hand": ["From one node to three"],
+    "tiering": [],
+    "upgrade": ["Going back by a restore"],
+}
+
+
+def test_the_sections_that_messages_of_released_versions_name_stay():
+    """Users of those versions read the newest site."""
+    kept = {page: [each for each in titles if each in PAGES[page]] for page, titles in CITED_BY_RELEASES.items()}
+    assert kept == CITED_BY_RELEASES

@@ -1,0 +1,101 @@
+"""MkDocs hooks that build the site from Markdown that is written for the repository."""
+
+from __future__ import annotations
+
+import json
+import logging
+import re
+from functools import partial
+from pathlib import Path
+from typing import Final
+
+from markdown_it import MarkdownIt
+from mkdocs.config.defaults import MkDocsConfig
+from mkdocs.structure.files import File, Files
+from mkdocs.structure.pages import Page
+
+logger = logging.getLogger("mkdocs.hooks")
+
+OUTSIDE_PAGES: Final = {
+    "README.md": "overview.md",
+    "ARCHITECTURE.md": "architecture.md",
+    "CHANGELOG.md": "changelog.md",
+    "SECURITY.md": "security-policy.md",
+}
+"""The files of the repository's root that are pages too, each with its name on the site."""
+LIST_INDENT: Final = 4
+INTRODUCTION_BOOST: Final = 0.4
+"""The theme's search weighs the top of a page up to 2.5 times as much as a section, where messages are explained."""
+
+_LINK: Final = re.compile(r"\[(?P<text>[^\]]*)\]\((?P<path>[^)#:\s]+)(?P<anchor>#[^)\s]*)?\)")
+_LIST_MARKER: Final = re.compile(r" *(?:[-*]|\d+\.) ")
+
+
+def on_config(config: MkDocsConfig) -> None:
+    """Each heading of the index becomes a section, with the pages that it links to as a whole."""
+    docs = Path(config.docs_dir)
+    listed: set[str] = set()
+    config.nav = [{"Index": "README.md"}]
+    for title, text in re.findall(r"^## (.+?)\n(.+?)(?=^## |\Z)", (docs / "README.md").read_text(), re.M | re.S):
+        names = (_find_on_site(docs / each["path"], docs) for each in _LINK.finditer(text) if not each["anchor"])
+        pages = [each for each in dict.fromkeys(names) if each and each not in listed]
+        listed.update(pages)
+        config.nav.append({title: pages})
+
+
+def on_files(files: Files, config: MkDocsConfig) -> None:
+    for source, name in OUTSIDE_PAGES.items():
+        files.append(File.generated(config, name, abs_src_path=str(Path(config.docs_dir).parent / source)))
+
+
+def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, files: Files) -> str:
+    assert page.file.abs_src_path is not None
+    return _LINK.sub(partial(_rewrite_link, Path(page.file.abs_src_path), config), _indent_lists(markdown))
+
+
+def on_post_build(config: MkDocsConfig) -> None:
+    path = Path(config.site_dir, "search/search_index.json")
+    index = json.loads(path.read_text())
+    for section in index["docs"]:
+        if "#" not in section["location"]:
+            section["boost"] = INTRODUCTION_BOOST
+    path.write_text(json.dumps(index))
+
+
+def _find_on_site(path: Path, docs: Path) -> str | None:
+    path, docs = path.resolve(), docs.resolve()
+    if path.parent == docs.parent:
+        return OUTSIDE_PAGES.get(path.name)
+    return path.relative_to(docs).as_posix() if path.is_relative_to(docs) else None
+
+
+def _rewrite_link(source: Path, config: MkDocsConfig, link: re.Match[str]) -> str:
+    """MkDocs checks the links within the site. Any other leads to the repository, or names its file."""
+    docs, text, anchor = Path(config.docs_dir).resolve(), link["text"], link["anchor"] or ""
+    target = (source.parent / link["path"]).resolve()
+    if name := _find_on_site(target, docs):
+        return f"[{text}]({name}{anchor})"
+    if not target.exists():
+        logger.warning("%s links to %s, which does not exist", source.name, link["path"])
+        return text
+    path = target.relative_to(docs.parent).as_posix()
+    if repository := config.extra["repository"]:
+        return f"[{text}]({repository.rstrip('/')}/blob/HEAD/{path}{anchor})"
+    return text if path in text else f"{text} (`{path}` in the repository)"
+
+
+def _indent_lists(markdown: str) -> str:
+    """GitHub indents an item's content as far as its marker. MkDocs needs four spaces, and an empty line before a list
+    and after an item with several blocks."""
+    lines = markdown.split("\n")
+    indents, separated = [0] * len(lines), set()
+    for token in MarkdownIt().parse(markdown):
+        start, end = token.map or (0, 0)
+        if token.type.endswith("_list_open") and token.level == 0:
+            separated.add(start)
+        elif token.type == "list_item_open" and (marker := _LIST_MARKER.match(lines[start])):
+            for number in range(start + 1, end):
+                indents[number] += LIST_INDENT - len(marker[0].lstrip())
+            if "" in lines[start:end]:
+                separated.add(end)
+    return "\n".join("\n" * (number in separated) + " " * indents[number] + line for number, line in enumerate(lines))

@@ -1,0 +1,41 @@
+# `make site` builds the manual into dist/site. hooks.py takes the sections from docs/README.md.
+site_name: Barnabas
+docs_dir: ..
+site_dir: ../../dist/site
+exclude_docs: |
+  /generators/
+  /site/*
+  !/site/search.js
+use_directory_urls: false
+strict: true
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+hooks: [hooks.py]
+extra_javascript: [site/search.js]
+extra:
+  # Not `repo_url`, with which every page would ask GitHub for the repository's stars.
+  repository: !ENV [REPOSITORY_URL, ""]
+theme:
+  name: material
+  font: false # It would come from Google.
+  features: [content.code.copy, navigation.footer, navigation.tabs, search.highlight]
+  palette:
+    - {media: "(prefers-color-scheme: light)", scheme: default}
+    - {media: "(prefers-color-scheme: dark)", scheme: slate}
+plugins:
+  # People paste messages. So settings and findings stay one word, and a title with one of the words does not win.
+  - search:
+      separator: '[\s,:;!?=\[\]()"`/]+|\.(?!\w)|&[lg]t;'
+      fields:
+        title: {boost: 2.0}
+markdown_extensions:
+  - pymdownx.highlight
+  - pymdownx.superfences
+  - pymdownx.escapeall
+  - sane_lists
+  - toc:
+      permalink: true
+      slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}} # GitHub's anchors

@@ -1,0 +1,93 @@
+"""The site shows what the Markdown says, finds the product's messages, and asks no other host."""
+
+import re
+import subprocess
+import sys
+import threading
+from collections import Counter
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from shutil import copytree
+
+import pytest
+from markdown_it import MarkdownIt
+from playwright.sync_api import expect
+
+from docs.site.hooks import OUTSIDE_PAGES
+from tests.features.console.browser import chromium, tab
+from tests.support.launcher import ROOT
+
+pytestmark = [pytest.mark.extended, pytest.mark.xdist_group("site")]
+
+MESSAGES = {
+    "orders-0 has different records at offset 1: one on brokers 1 and 2, another on broker 3": "repair",
+    "not stopped cleanly: Start the node again before you reboot the machine": "durability",
+    "NOT_ENOUGH_REPLICAS": "troubleshooting",
+    "payments has transactions, so this output can contain aborted records": "commands",
+    "group-too-slow": "lag",
+}
+
+
+def build(root, folder):
+    command = [sys.executable, "-m", "mkdocs", "build", "-f", root / "docs/site/mkdocs.yml", "-d", folder]
+    return subprocess.run(command, capture_output=True, text=True, check=False)
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("site")
+    built = build(ROOT, folder)
+    assert built.returncode == 0, built.stderr
+    return folder
+
+
+def count_blocks(html):
+    return Counter(re.findall(r"<(h[1-4]|li|ol|ul|pre|tr|td)\b", html))
+
+
+def test_each_page_has_the_blocks_that_github_shows(site):
+    github = MarkdownIt().enable("table")
+    pages = {each: each.name.replace("README", "index") for each in ROOT.glob("docs/*.md")}
+    pages |= {ROOT / source: name for source, name in OUTSIDE_PAGES.items()}
+    articles = {
+        source: re.search("<article.*</article>", (site / name).with_suffix(".html").read_text(), re.S)[0]
+        for source, name in pages.items()
+    }
+    expected = {each: count_blocks(github.render(each.read_text())) for each in pages}
+    assert {name: count_blocks(each) for name, each in articles.items()} == expected
+
+
+def test_the_search_has_the_page_of_a_message_among_its_first_three(site):
+    handler = partial(SimpleHTTPRequestHandler, directory=site)
+    with ThreadingHTTPServer(("127.0.0.1", 0), handler) as server, chromium() as browser:
+        threading.Thread(target=server.serve_forever).start()
+        try:
+            with tab(browser, address := f"http://127.0.0.1:{server.server_port}") as page:
+                page.goto(address)
+                search, results = page.get_by_role("textbox", name="Search"), page.locator(".md-search-result__item")
+                found = {}
+                for message in MESSAGES:
+                    search.fill("")
+                    search.press("End")
+                    expect(results).to_have_count(0)
+                    search.fill(message)
+                    search.press("End")
+                    expect(results.first).to_be_visible()
+                    links = (each.locator("a").first.get_attribute("href") for each in results.all()[:3])
+                    found[message] = [re.search(r"([\w-]+)\.html", each)[1] for each in links]
+        finally:
+            server.shutdown()
+    assert {message: pages for message, pages in found.items() if MESSAGES[message] not in pages} == {}
+
+
+def test_each_kind_of_dead_link_fails_the_build(tmp_path):
+    dead = "gone.md", "../README.md#no-such-section", "../ops/gone.sh"
+    copytree(ROOT / "docs/site", tmp_path / "docs/site")
+    for name in OUTSIDE_PAGES:
+        (tmp_path / name).write_text("# Title\n")
+    links = "".join(f"[page](../{each})\n" for each in OUTSIDE_PAGES)
+    (tmp_path / "docs/README.md").write_text(
+        " ".join(f"[dead]({each})" for each in dead) + f"\n\n## Section\n\n{links}"
+    )
+    built = build(tmp_path, tmp_path / "site")
+    assert built.returncode and "Aborted with 3 warnings" in built.stdout + built.stderr, built.stderr
