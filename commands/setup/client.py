@@ -29,7 +29,8 @@ from commands.setup.plan import Plan, SetupError, say
 from commands.terminal.rows import warn
 from common.listing import some_of
 from config.authorizer import super_users
-from protocol.acls import Permission
+from protocol.acls import WILDCARD, Permission
+from protocol.internal_topics import SCHEMAS_TOPIC
 
 
 def run(options: argparse.Namespace) -> None:
@@ -101,6 +102,8 @@ def _plan_acls(
         updates_folder=updates_folder,
     )
     rules = client_acls.choose_rules(name, present, requested, is_new=is_new)
+    if options.register_schemas:
+        _check_denials(name, client_acls.find_schema_denials(acls, name, rules))
     details = client_acls.describe_rules(rules - present)
     details += [f"remove: {line}" for line in client_acls.describe_rules(present - rules)]
     if is_new:
@@ -113,6 +116,19 @@ def _plan_acls(
     if details:
         plan.add(f"Set the ACLs of {name}", lambda: _change_acls(client, name, present, rules), details)
     return rules
+
+
+def _check_denials(name: str, denials: Mapping[str, Set[Rule]]) -> None:
+    listed = "; ".join(
+        f"User:{user} has `{line}`" for user, rules in denials.items() for line in client_acls.describe_rules(rules)
+    )
+    if any(each.host == WILDCARD for rules in denials.values() for each in rules):
+        raise SetupError(
+            f"{name} could not register schemas, because a denial overrides its right to write to {SCHEMAS_TOPIC}: "
+            f"{listed}. Remove that with `barnabas acl remove`, and run this again"
+        )
+    if denials:
+        warn(f"{name} cannot register schemas from every host: {listed}")
 
 
 def _change_acls(client: Client, name: str, before: Set[Rule], after: Set[Rule]) -> None:

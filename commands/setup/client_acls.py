@@ -74,11 +74,26 @@ def choose_rules(name: str, present: Set[Rule], requested: RequestedAccess, *, i
     no_writing = WRITE_SCHEMAS._replace(permission=Permission.DENY)
     if requested.registers_schemas:
         rules.add(WRITE_SCHEMAS)
-        if rules >= ALL_NAMES:
+        # Without the other exceptions beside it, the denial is the owner's.
+        if rules >= ALL_NAMES or rules >= _deny_internal_names():
             rules.discard(no_writing)
     elif requested.all_topics and WRITE_SCHEMAS not in rules:
         rules.add(no_writing)
     return rules
+
+
+def find_schema_denials(acls: Mapping[Pattern, Iterable[Entry]], name: str, rules: Set[Rule]) -> dict[str, set[Rule]]:
+    """Returns by user the denials that keep a client with these rules from registering schemas."""
+    by_user = {name: rules, WILDCARD: find_rules(acls, WILDCARD)}
+    return {user: found for user, own in by_user.items() if (found := set(filter(_denies_registering, own)))}
+
+
+def _denies_registering(rule: Rule) -> bool:
+    kind, name, matching = rule.pattern
+    assert name is not None
+    covers = SCHEMAS_TOPIC.startswith(name) if matching is PatternType.PREFIXED else name in (SCHEMAS_TOPIC, WILDCARD)
+    denies_writing = rule.permission is Permission.DENY and rule.operation in (Operation.WRITE, Operation.ALL)
+    return kind is ResourceType.TOPIC and covers and denies_writing
 
 
 def _allow_prefix(prefix: str) -> set[Rule]:

@@ -9,7 +9,15 @@ import pytest
 
 from client.acls import Pattern
 from client.addresses import Address
-from commands.setup.client_acls import RequestedAccess, Rule, choose_rules, describe_rules
+from commands.setup.client_acls import (
+    RequestedAccess,
+    Rule,
+    build_acls,
+    choose_rules,
+    describe_rules,
+    find_rules,
+    find_schema_denials,
+)
 from commands.setup.client_files import VERSION, plan_client_files
 from commands.setup.client_settings import ClusterAccess, build_client_files
 from commands.setup.file_changes import read_settings
@@ -144,3 +152,28 @@ def test_kcats_files_have_only_keys_of_librdkafka_1_8(tmp_path):
     topic.metadata.refresh.interval.ms metadata.max.age.ms socket.timeout.ms enable.idempotence"""
     write(tmp_path)
     assert {key for file in tmp_path.glob("librdkafka*") for key in read_settings(file)} == set(known.split())
+
+
+def test_registering_schemas_removes_the_generated_denial_whichever_permission_was_revoked():
+    granted = choose_in_turn("shop", ALL_TOPICS)
+    assert find_schema_denials({}, "shop", granted)
+    for revoked in granted:
+        assert not find_schema_denials({}, "shop", choose_rules("shop", granted - {revoked}, SCHEMAS, is_new=False))
+
+
+@pytest.mark.parametrize("user", ["shop", "*"])
+@pytest.mark.parametrize(
+    ("name", "matching", "operation", "is_named"),
+    [
+        ("_schemas", PatternType.LITERAL, Operation.WRITE, True),
+        ("*", PatternType.LITERAL, Operation.ALL, True),
+        ("_", PatternType.PREFIXED, Operation.WRITE, True),
+        ("_", PatternType.LITERAL, Operation.WRITE, False),
+        ("_schemas", PatternType.LITERAL, Operation.DELETE, False),
+    ],
+)
+def test_an_owners_denial_of_schemas_is_kept_and_named(user, name, matching, operation, is_named):
+    denials = {Rule(Pattern(ResourceType.TOPIC, name, matching), operation, Permission.DENY)}
+    acls = build_acls(denials, user)
+    rules = choose_rules("shop", find_rules(acls, "shop"), SCHEMAS, is_new=False)
+    assert find_schema_denials(acls, "shop", rules) == ({user: denials} if is_named else {})
