@@ -15,7 +15,7 @@ from config import authorizer
 from config.cluster_settings import ClusterSettings
 from config.key_scopes import find_table_name
 
-_NODE_KEYS: Final = frozenset(
+NODE_KEYS: Final = frozenset(
     {"node.id", "broker.id", "listeners", "advertised.listeners", "log.dir", "log.dirs", "metadata.log.dir"}
 )
 _LISTENER_PREFIX: Final = "listener.name."
@@ -47,7 +47,7 @@ _PROTECTED_BY_LISTENER: Final = {
 
 
 def is_node_file(names: Collection[str]) -> bool:
-    return not _NODE_KEYS.isdisjoint(names)
+    return not NODE_KEYS.isdisjoint(names)
 
 
 def find_overriding_keys(settings: ClusterSettings, given: Mapping[str, str]) -> list[str]:

@@ -7,6 +7,7 @@ from typing import Final
 
 from commands.setup.default_changes import DEFAULT_CHANGES
 from commands.setup.plan import SetupError
+from commands.setup.rules.security import NODE_KEYS, is_node_file
 from config.broker_changes import alternatives
 from config.cluster_settings import ClusterSettings, is_secret, merge_settings, select_cluster_settings
 from config.key_scopes import Scope, find_scope, find_table_name, is_path
@@ -63,10 +64,11 @@ def select_common(nodes: Mapping[int, ClusterSettings]) -> dict[str, str | None]
 def find_reserved(given: Collection[str], generated: Collection[str]) -> list[str]:
     """Returns the keys that only the command sets. `--settings` may name the whole file of another node."""
     scopes = {name: _find_scope(name) for name in given}
+    chosen = {CLUSTER_ID_KEY, *NODE_KEYS, *(["cordoned.log.dirs"] if is_node_file(given) else [])}
     return [
         name
         for name, scope in scopes.items()
-        if name == CLUSTER_ID_KEY or scope is Scope.STORED or (name in generated and scope is not Scope.CLUSTER)
+        if name in chosen or scope is Scope.STORED or (name in generated and scope is not Scope.CLUSTER)
     ]
 
 

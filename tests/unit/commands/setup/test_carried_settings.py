@@ -240,3 +240,9 @@ def test_a_file_with_a_backup_secret_never_leads_to_a_plain_backup(tmp_path):
         with pytest.raises(SetupError, match=r"would NOT be encrypted.*--encrypt-backup"):
             plan(backup_url=url)
     plan(backup_url="file:///backup", backup_secret="cd" * 32)
+
+
+@pytest.mark.parametrize("name", ["metadata.log.dir", "log.dir", "log.dirs", "cordoned.log.dirs", "broker.id"])
+def test_a_former_files_folders_and_id_are_ignored(generate, capsys, name):
+    assert generate([], given={"node.id": "7", name: "7"} | TWO) == TWO
+    assert name in capsys.readouterr().err
