@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
 from protocol.extensions.backup_status import BACKUP_STATUS_PREFIX
+from protocol.extensions.broker_backup import SECRET_ID_KEY, UPLOADED_BYTES_KEY
 
 _FIELDS: Final = (
     "state",
@@ -18,7 +19,8 @@ _FIELDS: Final = (
     "proven.age.ms",
     "unproven.ms",
 )
-STATUS_KEYS: Final = tuple(BACKUP_STATUS_PREFIX + each for each in _FIELDS)
+CLUSTER_KEYS: Final = tuple(BACKUP_STATUS_PREFIX + each for each in _FIELDS)
+STATUS_KEYS: Final = (*CLUSTER_KEYS, SECRET_ID_KEY, UPLOADED_BYTES_KEY)
 OK: Final = "ok"
 STARTING: Final = "starting"
 
@@ -47,7 +49,7 @@ def backup_status(brokers: Iterable[Mapping[str, str]]) -> BackupStatus | None:
     """Returns the most recent status in the settings of the brokers; None if none makes a backup."""
     found = []
     for configs in brokers:
-        state, reason, *numbers = (configs.get(key, "") for key in STATUS_KEYS)
+        state, reason, *numbers = (configs.get(key, "") for key in CLUSTER_KEYS)
         if state:
             status = BackupStatus(state, reason, *(int(each) if each.isdecimal() else None for each in numbers))
             found.append(status._replace(point=status.point or None, proven_point=status.proven_point or None))

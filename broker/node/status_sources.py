@@ -10,8 +10,10 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, TypeVar
 
 from broker.api.handlers.context import StatusSources
+from config.backup_secret import secret_of
 from config.cluster_settings import report_settings
 from protocol.extensions import node_status
+from protocol.extensions.broker_backup import SECRET_ID_KEY, UPLOADED_BYTES_KEY
 from protocol.extensions.client_access import ClientAccess
 from protocol.extensions.log_recovery import RecoveryStatus
 from protocol.extensions.node_status import Status
@@ -68,7 +70,11 @@ def _report_settings(node: Node) -> dict[str, str | None]:
 
 def _describe_backup(node: Node) -> dict[str, str] | None:
     backup = node.broker.backup
-    return backup.status.as_entries() if backup is not None and backup.is_started else None
+    if backup is None or not backup.is_started:
+        return None
+    secret = secret_of(node.dynamic_config.layers.static)
+    own = {SECRET_ID_KEY: "" if secret is None else secret.id.hex(), UPLOADED_BYTES_KEY: str(backup.uploaded_bytes)}
+    return backup.status.as_entries() | own
 
 
 def _find_shared_disk(node: Node) -> str | None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from admin.backup_status import STATUS_KEYS
+from admin.backup_status import CLUSTER_KEYS
 from admin.diagnosis.findings import findings
 from admin.diagnosis.findings.backup import INTERVAL, age_text, proven_age_text
 from gateway.console.doctor import Doctor
@@ -18,7 +18,7 @@ def with_backup(state, age_s, interval_s=5, proven_ms=-1, unproven_ms=-1):
     for number, broker in enumerate(snapshot.brokers):
         values = (state, "the reason", 7, *times) if number else ("starting", "", 0, -1, -1)
         values += (-1, 0, proven_ms, unproven_ms)
-        broker.configs |= dict(zip((*STATUS_KEYS, INTERVAL), map(str, (*values, 1000 * interval_s)), strict=True))
+        broker.configs |= dict(zip((*CLUSTER_KEYS, INTERVAL), map(str, (*values, 1000 * interval_s)), strict=True))
     return snapshot
 
 
