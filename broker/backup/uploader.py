@@ -8,7 +8,7 @@ A broker needs a further object for every 2,000 partitions that change within an
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -23,7 +23,7 @@ from broker.environment.time_slicing import TimeSlicer
 from protocol.errors import ApiError
 from protocol.ids import Uuid
 from storage.backup.data_objects import OBJECT_BYTES_MAX, RANGE_BYTES_MAX
-from storage.backup.points import DATA, PartitionKey, Range, object_key
+from storage.backup.points import DATA, FIRST_NUMBER, PartitionKey, Range, object_key
 from storage.files import File
 from storage.remote.errors import StoreError, StoreFullError
 
@@ -32,6 +32,9 @@ FILES_MAX: Final = 2000
 SCARCE_FILES_MAX: Final = 32
 RANGES_AT_ONCE: Final = 64
 """The thread returns after so many. While it runs, each system call of the event loop waits for the GIL."""
+FIRST_OBJECT_S: Final = 15.0
+"""The objects of a first point are sized to take this long. Only a finished one counts as progress, for which `init`
+waits."""
 BACKLOG_BYTES: Final = 1 << 30
 """After this much, divisible spans end early. The coordinator keeps the progress and takes a new cut, so a failure
 during a long first backup loses little."""
@@ -62,6 +65,7 @@ class Uploader:
         self._store = store
         self._environment = environment
         self.uploaded_bytes = 0
+        self._first_object_bytes = RANGE_BYTES_MAX // 2
 
     async def upload(
         self, backup_id: Uuid, number: int, snapshots: Mapping[PartitionKey, LogSnapshot], tasks: Sequence[Task]
@@ -80,7 +84,7 @@ class Uploader:
                     uploads += [_SpanUpload(snapshot, *each) for each in zip(task.spans, result.spans, strict=True)]
             await slicer.pause()
         problems: list[str] = []
-        objects = _objects(_ranges(uploads, problems))
+        objects = _objects(_ranges(uploads, problems), lambda: self._choose_object_bytes(number))
         reader = self._environment.executor.lane("backup")
         try:
             while uploads and (ranges := await reader.run(next, objects, None)) is not None:
@@ -96,6 +100,9 @@ class Uploader:
         uploaded.problem = problems[0] if problems else ""
         return uploaded
 
+    def _choose_object_bytes(self, number: int) -> int:
+        return min(self._first_object_bytes, OBJECT_BYTES_MAX) if number == FIRST_NUMBER else OBJECT_BYTES_MAX
+
     async def _upload_object(self, backup_id: Uuid, key: str, ranges: list[_PlannedRange], uploaded: Uploaded) -> None:
         files: list[File] = []
         sources = []
@@ -105,7 +112,10 @@ class Uploader:
             files += [piece.file for piece in each.pieces]
             sources.append(RangeSource(each.start_offset, each.end_offset, parts))
             await slicer.pause()
+        begun_s = self._environment.clock.monotonic()
         stored: UploadedObject = await self._store.run(GuardedJob(backup_id, UploadRanges(key, sources)), files)
+        bytes_per_second = stored.size / max(self._environment.clock.monotonic() - begun_s, 0.001)
+        self._first_object_bytes = max(int(bytes_per_second * FIRST_OBJECT_S), RANGE_BYTES_MAX // 2)
         uploaded.object_sizes[key] = stored.size
         self.uploaded_bytes += stored.size
         for each, result in zip(ranges, stored.ranges, strict=True):
@@ -130,14 +140,14 @@ def _add_result(planned: _PlannedRange, key: str, uploaded: UploadedRange) -> No
         ranges[-1] = replace(ranges[-1], end_offset=end_offset, last_epoch=last_epoch)
 
 
-def _objects(ranges: Iterator[_PlannedRange]) -> Iterator[list[_PlannedRange]]:
+def _objects(ranges: Iterator[_PlannedRange], choose_bytes: Callable[[], int]) -> Iterator[list[_PlannedRange]]:
     """Yields the ranges of each object, and an empty list wherever it can be interrupted."""
     planned: list[_PlannedRange] = []
     size = files = 0
     for each in ranges:
         planned.append(each)
         size, files = size + each.size, files + len(each.pieces)
-        if size >= OBJECT_BYTES_MAX or files >= _files_max(each.upload):
+        if size >= choose_bytes() or files >= _files_max(each.upload):
             yield planned
             planned, size, files = [], 0, 0
         elif not len(planned) % RANGES_AT_ONCE:

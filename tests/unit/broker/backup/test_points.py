@@ -257,6 +257,28 @@ def test_small_objects_are_consolidated(monkeypatch):
     scenario()
 
 
+@pytest.mark.parametrize(("seconds", "count"), [(0, range(5, 10)), (15, range(1, 3))], ids=["slow", "fast"])
+def test_the_objects_of_a_first_point_grow_with_the_speed_of_the_store(monkeypatch, seconds, count):
+    for module in ("uploader", "log_snapshot"):
+        monkeypatch.setattr(f"broker.backup.{module}.RANGE_BYTES_MAX", 20_000)
+    monkeypatch.setattr(uploader, "FIRST_OBJECT_S", seconds)
+    values = [b"%02d" % number * 1500 for number in range(40)]
+
+    @run()
+    async def scenario(cluster):
+        await cluster.create("orders")
+        for value in values:
+            await cluster.produce("orders", value)
+        await cluster.until_backed_up()
+        cluster.store.objects.clear()
+        await cluster.produce("orders", b"last")
+        await cluster.until_backed_up()
+        assert cluster.values("orders") == [*values, b"last"]
+        assert len(list(cluster.view.list("data/"))) in count
+
+    scenario()
+
+
 def test_a_backlog_is_uploaded_in_parts_of_bounded_size(monkeypatch):
     for module in ("uploader", "log_snapshot"):
         monkeypatch.setattr(f"broker.backup.{module}.RANGE_BYTES_MAX", 20_000)
