@@ -14,7 +14,6 @@ from client.features import describe_features
 from commands.connecting.target import SYSTEM_DIRECTORY
 from commands.installer.releases import Releases
 from commands.installer.rules import NodeState, classify_unit, describe_pause
-from commands.setup.cluster_key import read_key
 from commands.setup.host_checks import SYSTEMD_MARKER
 from commands.setup.installation import Installation, lock_folder
 from commands.setup.members import wait_until_each_can_stop
@@ -54,7 +53,7 @@ class LocalNode:
 
     @cached_property
     def setup(self) -> NodeSetup:
-        return NodeSetup(Plan(), self.installation, read_spec(self.installation), read_key(self.installation.key))
+        return NodeSetup(Plan(), self.installation, read_spec(self.installation), self.installation.read_key_in_use())
 
     def plan_stop_check(self, plan: Plan, timeout_s: float) -> str | None:
         """Plans the wait for `can-stop`. Returns the unavoidable outage, which the user has to confirm."""

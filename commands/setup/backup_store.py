@@ -5,28 +5,23 @@ from __future__ import annotations
 import argparse
 import os
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
-from typing import Final
 
 from msgspec.structs import replace
 
-from admin.backup_status import OK, STATUS_KEYS, backup_status
 from broker.process.format_command import missing_mount
-from client.client import Client
-from commands.setup.cluster_key import ClusterKey, count_revision
-from commands.setup.environment_file import read_credentials
+from commands.setup.cluster_key import SECRET_VARIABLES, ClusterKey, count_revision
 from commands.setup.host_checks import check_can_enter, check_writable, list_contents, succeeds_as
 from commands.setup.installation import SERVICE_USER, Installation
-from commands.setup.members import read_broker_settings
 from commands.setup.node_settings import load_config
-from commands.setup.plan import Plan, SetupError, wait_until_clear
+from commands.setup.plan import Plan, SetupError
 from commands.setup.services import STORE_PREFIXES, build_environment
 from commands.setup.units import choose_user_id
 from commands.terminal.rows import warn
-from protocol.extensions.files import BACKUP_MOVED
 from restore.errors import RestoreError
-from restore.store_access import open_retrying_backup
+from restore.store_access import open_retrying_store
+from storage.backup import opening
 from storage.backup.chain import Chain
 from storage.backup.encoding import BackupFormatError
 from storage.backup.points import BACKUP_ID, DATA, METADATA, POINTS, PointHeader
@@ -36,8 +31,6 @@ from storage.files import DiskFiles
 from storage.remote.errors import CorruptObjectError, InvalidLocationError, ObjectNotFoundError, StoreError
 from storage.remote.location import StoreLocation, parse_url
 from storage.remote.object_store import ObjectStore
-
-FIRST_POINT_S: Final = 60.0
 
 
 def apply_backup_options(key: ClusterKey, options: argparse.Namespace) -> ClusterKey:
@@ -51,10 +44,11 @@ def apply_backup_options(key: ClusterKey, options: argparse.Namespace) -> Cluste
     prefix = STORE_PREFIXES.get(_parse(url).scheme)
     variables = key.backup_variables
     if options.backup_credentials:
-        variables = read_credentials(options.backup_credentials)
+        variables = options.credentials
         if not variables:
             raise SetupError(f"{options.backup_credentials} has no line such as AWS_ACCESS_KEY_ID=...")
         _check_names(options.backup_credentials, variables, prefix)
+        variables = {name: value for name, value in variables.items() if name not in SECRET_VARIABLES}
     elif given and prefix and not variables:
         variables = {name: value for name, value in os.environ.items() if name.startswith(prefix)}
     if "AWS_SESSION_TOKEN" in variables:
@@ -88,13 +82,19 @@ def find_folder(key: ClusterKey) -> Path | None:
 
 @contextmanager
 def open_backup(installation: Installation, key: ClusterKey) -> Iterator[ObjectStore]:
-    """Opens the backup with the variables that the node will have, because the caller's own would prove nothing."""
+    with open_raw_store(installation, key) as store:
+        yield opening.open_backup(store, key.secret)
+
+
+@contextmanager
+def open_raw_store(installation: Installation, key: ClusterKey) -> Iterator[ObjectStore]:
+    """Opens the store with the variables that the node will have, because the caller's own would prove nothing."""
     assert key.backup_url is not None
     if (folder := find_folder(key)) is not None and not folder.is_dir():
         raise SetupError(f"the backup's folder {folder} does not exist: mount or create it")
     try:
         with use_node_environment(installation, key.backup_variables):
-            yield open_retrying_backup(_parse(key.backup_url), key.secret)
+            yield open_retrying_store(_parse(key.backup_url))
     except RestoreError as error:
         raise SetupError(str(error)) from None
     except BackupSecretError as error:
@@ -166,26 +166,6 @@ def read_latest_point(installation: Installation, key: ClusterKey) -> PointHeade
     return latest
 
 
-def record_move(installation: Installation, old: ClusterKey, new: ClusterKey) -> None:
-    """Saved keys still name the old backup, which would restore the cluster without its later records."""
-    try:
-        with open_backup(installation, old) as store:
-            store.put(BACKUP_MOVED, [str(new.backup_url).encode(errors="backslashreplace")])
-    except SetupError as error:  # Its failure may be the reason for the move.
-        warn(f"{error}. Save the key again, because older copies would restore that outdated backup")
-    with open_backup(installation, new) as store:  # The backup may return to a former place.
-        store.delete([BACKUP_MOVED])
-
-
-def check_not_moved(installation: Installation, key: ClusterKey) -> None:
-    with open_backup(installation, key) as store, suppress(ObjectNotFoundError):
-        url = store.get(BACKUP_MOVED).decode(errors="replace")
-        raise SetupError(
-            f"the backup has moved to {url} since this key was saved. Use a newer key, or name the backup to restore "
-            "with --backup URL"
-        )
-
-
 def plan_folder_access(plan: Plan, installation: Installation, key: ClusterKey) -> None:
     """Makes sure that the node can write to a backup in a folder. Only an empty folder gets another owner."""
     folder = find_folder(key)
@@ -220,17 +200,3 @@ def describe_folder_risk(installation: Installation, key: ClusterKey) -> list[st
     if place := missing_mount(DiskFiles(), str(folder.resolve())):
         lines.append(f"Backup    {place} is in /etc/fstab, but is not mounted, so the backup does not reach that disk.")
     return lines
-
-
-def wait_for_backup(client: Client, node_id: int) -> None:
-    def find_obstacle() -> str | None:
-        status = backup_status([read_broker_settings(client, node_id, STATUS_KEYS)])
-        if status is None:
-            raise SetupError("the node makes no backup: its server.properties lacks barnabas.backup.url")
-        return (
-            None
-            if status.state == OK
-            else f"the node runs, but its backup is {status.state}: {status.reason}".strip(": ")
-        )
-
-    wait_until_clear(find_obstacle, FIRST_POINT_S)

@@ -18,6 +18,7 @@ from client.configs import BROKER, Resource, describe_configs
 from commands.setup.backup_store import use_node_environment
 from commands.setup.file_changes import read_settings
 from commands.setup.members import read_broker_settings
+from commands.setup.node_options import GivenSettings
 from commands.setup.node_settings import CLIENTS, CONTROLLER, NODES, build_server_settings
 from commands.setup.node_setup import NodeSetup
 from commands.setup.plan import SetupError
@@ -39,7 +40,6 @@ from config.definition import ConfigError
 from config.dynamic import ConfigSource
 from config.key_scopes import find_table_name, is_path
 from config.node_config import NodeConfig
-from config.property_file import read_properties
 from protocol.extensions.settings_status import SETTINGS_STATUS_KEY
 from storage.remote.errors import ObjectNotFoundError, StoreError
 from storage.remote.opening import open_store
@@ -58,35 +58,17 @@ def ask_for_settings(client: Client, broker: int) -> ClusterSettings:
     return select_cluster_settings({name: each for name, each in static.items() if name not in replaced} | dynamic)
 
 
-def _read_given(file: Path) -> dict[str, str]:
-    try:
-        entries = list(read_properties(file))
-    except ConfigError as error:
-        raise SetupError(str(error)) from None
-    given = {each.key: each.value.strip() for each in entries}
-    if not given:
-        raise SetupError(f"{file} has no line KEY=VALUE")
-    # The message does not quote them: a secret in a line of its own reads as a key.
-    if unknown := [each.line for each in entries if find_table_name(each.key, given) is None]:
-        raise SetupError(f"line {unknown[0]} of {file} sets no key of server.properties")
-    return given
-
-
 class SettingsPlanner:
     """One of its `plan_` methods runs before `NodeSetup.plan_files`, whose plan then shows the settings."""
 
-    def __init__(self, setup: NodeSetup, given_file: Path | None) -> None:
+    def __init__(self, setup: NodeSetup, given: GivenSettings | None) -> None:
         self._setup = setup
         self._file = setup.installation.server_settings
         self._generated = build_server_settings(setup.installation, setup.node, setup.key)
         self._present = dict(read_settings(self._file))
-        self._given_file = given_file
-        entries = {} if given_file is None else _read_given(given_file)
-        if entries.get(SECRET_KEY) and setup.key.backup_secret is None:
-            raise SetupError(
-                f"{given_file} sets {SECRET_KEY}, but this cluster's backup would NOT be encrypted: its secret must be "
-                "in the cluster key. Give `barnabas init` --backup URL and --encrypt-backup, or remove that line"
-            )
+        self._given_file = given_file = None if given is None else given.file
+        entries = {} if given is None else dict(given.values)
+        entries.pop(SECRET_KEY, None)  # The command has put it into the key, or has refused it.
         self._is_node_file = security.is_node_file(entries)
         reserved = rules.find_reserved(entries, self._generated)
         if reserved:

@@ -11,8 +11,9 @@ import socket
 
 from client.addresses import Address
 from commands.setup.host_checks import choose_bind_address, open_installation
+from commands.setup.host_keys import HostKeys
+from commands.setup.log_directories import check_can_start
 from commands.setup.members import set_addresses
-from commands.setup.node_options import choose_key
 from commands.setup.node_settings import choose_ports, read_spec
 from commands.setup.node_setup import NodeSetup
 from commands.setup.plan import Plan, SetupError, say
@@ -21,7 +22,8 @@ from commands.setup.plan import Plan, SetupError, say
 def run(options: argparse.Namespace) -> None:
     installation = open_installation(options.dir)
     installation.require_set_up()
-    old_key = choose_key(installation, None)
+    keys = HostKeys(installation)
+    old_key = keys.choose()
     old = read_spec(installation)
     node = old._replace(host=options.host, bind_address=choose_bind_address(options.host))
     brokers = {*old_key.brokers} - {str(old.broker_address)}
@@ -38,8 +40,10 @@ def run(options: argparse.Namespace) -> None:
     setup = NodeSetup(Plan(), installation, node, key)
     if key != old_key:
         setup.require_restart()
+        setup.must_save_key = True
+    check_can_start(installation, node)
     setup.plan_host()
-    setup.plan_files(old_key)
+    setup.plan_files(keys.installed)
     missing: list[str] = []
     setup.plan.add(f"Start node {node.id} at {node.host}", lambda: missing.extend(setup.start_before_others()))
     setup.plan_watcher()

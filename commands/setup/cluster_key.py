@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import hmac
 import re
+import time
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
@@ -23,8 +25,14 @@ SECRET_FORMAT: Final = 2
 """Of a key with a backup secret. Releases up to 0.5.0 must refuse such a key, because they would drop the secret."""
 SIZE_MAX: Final = 1 << 20
 PASSWORD_BYTES: Final = 20
-_BACKUP_SETTINGS: Final = ("backup_url", "backup_variables", "backup_secret")
-_SETTINGS: Final = (*_BACKUP_SETTINGS, "watch_variables")
+SECRET_VARIABLES: Final = (SECRET_VARIABLE, f"KAFKA_{SECRET_VARIABLE}", f"KAFKA_CFG_{SECRET_VARIABLE}")
+SETTINGS: Final = ("backup_url", "backup_variables", "backup_secret", "watch_variables")
+# The parts of a key that have a revision. So does each receiver, by the name of its variable.
+CA: Final = "ca"
+BACKUP: Final = "backup"
+CREDENTIALS: Final = "credentials"
+FIRST_TIME_REVISION: Final = 10**12
+"""Lower revisions are the counts of releases up to 0.6.0."""
 
 
 class _Format(msgspec.Struct):
@@ -48,7 +56,9 @@ class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
     watch_variables: dict[str, str] = {}
     """The receivers that the watchers of all hosts share."""
     settings_revision: int = 0
-    """Counts the changes of the backup and the receivers, so that an older copy of the key does not undo them."""
+    """The highest of the revisions. Releases up to 0.6.0 keep only this one, and add 1 for a change."""
+    revisions: dict[str, int] = {}
+    """Orders the changes of each part, so that an older copy of the key does not undo them."""
     user_id: int | None = None
     """The id of the service user. A backup in a shared folder needs the same one on all hosts."""
 
@@ -62,6 +72,46 @@ class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def secret(self) -> BackupSecret | None:
         return None if self.backup_secret is None else parse_secret(self.backup_secret)
+
+    @property
+    def secret_id(self) -> str:
+        return "" if (secret := self.secret) is None else secret.id.hex()
+
+    @property
+    def backup(self) -> tuple[str | None, str | None]:
+        """The URL and the secret, which are one value."""
+        return self.backup_url, self.backup_secret
+
+    @property
+    def parts(self) -> dict[str, object]:
+        return {
+            CA: self.ca_certificate,
+            BACKUP: self.backup,
+            CREDENTIALS: self.backup_variables,
+            **self.watch_variables,
+        }
+
+    def revision_of(self, part: str) -> int:
+        """0 for a part that has never been set, and for the CA of an older release."""
+        is_set = part in self.watch_variables or (part in (BACKUP, CREDENTIALS) and self.backup_url is not None)
+        return self.revisions.get(part, self.settings_revision if is_set else 0)
+
+    def with_revisions(self, changes: Mapping[str, int]) -> ClusterKey:
+        if all(self.revision_of(part) == revision for part, revision in changes.items()):
+            return self
+        revisions = {part: self.revision_of(part) for part in self.parts} | dict(changes)
+        return replace(self, revisions=revisions, settings_revision=max(self.settings_revision, *revisions.values()))
+
+    def with_backup_of(self, other: ClusterKey) -> ClusterKey:
+        url, secret = other.backup
+        key = replace(self, backup_url=url, backup_secret=secret, backup_variables=other.backup_variables)
+        return key.with_revisions({part: other.revision_of(part) for part in (BACKUP, CREDENTIALS)})
+
+    def with_ca_of(self, other: ClusterKey) -> ClusterKey:
+        key = replace(
+            self, serial=other.serial, ca_certificate=other.ca_certificate, ca_private_key=other.ca_private_key
+        )
+        return key.with_revisions({CA: other.revision_of(CA)})
 
     @property
     def node_variables(self) -> dict[str, str]:
@@ -90,24 +140,20 @@ def create_key(cluster_id: str) -> ClusterKey:
 
 def create_next_key(old: ClusterKey) -> ClusterKey:
     certificate, private_key = create_authority().encode()
-    return replace(old, serial=old.serial + 1, ca_certificate=certificate, ca_private_key=private_key)
+    return renew_revisions(
+        replace(old, serial=old.serial + 1, ca_certificate=certificate, ca_private_key=private_key), CA
+    )
+
+
+def renew_revisions(key: ClusterKey, *parts: str) -> ClusterKey:
+    """A revision is the time in milliseconds, which also orders the changes of hosts that lack each other's keys. It
+    rises even if the clock is behind."""
+    return key.with_revisions(dict.fromkeys(parts, max(key.settings_revision + 1, time.time_ns() // 1_000_000)))
 
 
 def count_revision(old: ClusterKey, new: ClusterKey) -> ClusterKey:
-    """Returns the new key, with the next revision if its settings differ."""
-    is_changed = any(name in _SETTINGS for name in describe_changes(old, new))
-    return replace(new, settings_revision=old.settings_revision + is_changed)
-
-
-def keep_newer_settings(key: ClusterKey, other: ClusterKey | None) -> ClusterKey:
-    if other is None:
-        return key
-    newer, older = (other, key) if other.settings_revision > key.settings_revision else (key, other)
-    settings = {name: getattr(newer, name) for name in (*_SETTINGS, "settings_revision")}
-    # Each host counts its own revisions. No command turns encryption off, so a key without a secret is outdated.
-    if newer.backup_secret is None and older.backup_secret is not None:
-        settings |= {name: getattr(older, name) for name in _BACKUP_SETTINGS}
-    return replace(key, **settings)
+    """Returns the new key, with a new revision for each part that differs."""
+    return renew_revisions(new, *(part for part, value in new.parts.items() if value != old.parts.get(part)))
 
 
 def read_key(file: Path) -> ClusterKey:

@@ -19,14 +19,15 @@ from client.client import Client
 from client.elections import elect_leaders, find_led_by_others
 from commands.setup.grow_replicas import ReplicaGrowth
 from commands.setup.host_checks import open_installation
+from commands.setup.host_keys import HostKeys
 from commands.setup.installation import Installation
+from commands.setup.log_directories import check_can_start
 from commands.setup.members import (
     Membership,
     check_members_reachable,
     read_membership,
     wait_until_each_can_stop,
 )
-from commands.setup.node_options import choose_key
 from commands.setup.node_settings import read_spec
 from commands.setup.node_setup import NodeSetup
 from commands.setup.plan import Plan, SetupError, say
@@ -65,7 +66,7 @@ def _find_local_node(plan: Plan, folder: str | None, cluster_id: str) -> NodeSet
     installation = Installation(folder)
     if not os.access(installation.key, os.R_OK) or not installation.is_set_up:
         return None
-    key = choose_key(installation, None)
+    key = installation.read_key_in_use()
     return (
         NodeSetup(plan, open_installation(folder), read_spec(installation), key)
         if key.cluster_id == cluster_id
@@ -80,16 +81,19 @@ def _find_state_folder() -> Path:
 def _plan_local_node(local: NodeSetup, cluster: Membership) -> bool:
     """Plans the node's new defaults and addresses. Returns whether it restarts."""
     member = find_own_member(local.node, cluster)
-    old_key = local.key
-    local.update_key(cluster.update_addresses(old_key))
+    keys = HostKeys(local.installation)
+    key = keys.choose()
+    local.update_key(cluster.update_addresses(key))
+    local.must_save_key = local.key != key
     if low := find_low_defaults(member):
         local.override_settings(low)
         local.require_restart()  # The file may have them already.
     if local.needs_restart and not local.is_running:
         start = local.installation.format_command("service", "start")
         raise SetupError(f"node {member.id} was started by hand, and cannot be restarted: stop it, and run `{start}`")
-    local.plan_files(old_key)
+    local.plan_files(keys.installed)
     if local.needs_restart:
+        check_can_start(local.installation, local.node)
         local.plan_start()
     return local.needs_restart
 

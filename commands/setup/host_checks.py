@@ -6,13 +6,14 @@ import os
 import pwd
 import socket
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from admin.diagnosis.node_pages import is_local_host
 from broker.environment.errors import StartupError
+from broker.node.formatting import METADATA_DIRECTORY
 from broker.process.format_command import check_new, missing_mount
 from client.addresses import Address
 from commands.setup.installation import SERVICE_USER, Installation
@@ -21,6 +22,7 @@ from commands.setup.plan import SetupError
 from commands.setup.units import UNIT_PROGRAM
 from common.listing import some_of
 from common.tcp import open_connection
+from fsck.metadata_salvage import SalvagedMetadata
 from protocol.errors import DecodeError
 from storage.checkpoints import LOCK, MetaProperties
 from storage.disk_lock import DiskLock
@@ -158,6 +160,12 @@ def read_identity(data: Path) -> MetaProperties | None:
         return read_meta_properties(DiskFiles(), str(data))
     except DecodeError as error:
         raise SetupError(f"{data}/meta.properties is damaged ({error}): `barnabas fsck --repair` repairs it") from None
+
+
+def read_stored_settings(node: NodeSpec) -> Mapping[str, str] | None:
+    """Returns the cluster's settings in the node's metadata log; None if that has no records yet."""
+    metadata = SalvagedMetadata(DiskFiles(), str(node.find_data() / METADATA_DIRECTORY))
+    return metadata.image.configs.of_cluster() if metadata.end_offset else None
 
 
 def check_empty(data: Path) -> None:

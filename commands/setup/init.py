@@ -7,7 +7,7 @@ cluster: no node or client trusts the result.
 from __future__ import annotations
 
 import argparse
-from functools import partial
+from collections.abc import Sequence
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -15,18 +15,26 @@ from msgspec.structs import replace
 from broker.environment.environment import SystemRandom
 from broker.node.formatting import generate_cluster_id
 from client.addresses import Address
-from commands.setup import adoption, backup_encryption, backup_store
+from commands.setup import adoption, backup_checks, backup_encryption, backup_moves, backup_store
 from commands.setup.carried_settings import SettingsPlanner
 from commands.setup.client_files import read_client_ca
-from commands.setup.cluster_key import ClusterKey, create_key, read_key
-from commands.setup.host_checks import check_empty, open_installation, read_identity
+from commands.setup.cluster_key import BACKUP, CA, CREDENTIALS, ClusterKey, create_key, read_key, renew_revisions
+from commands.setup.given_secret import check_used, find_given_secret
+from commands.setup.host_checks import open_installation, read_identity
+from commands.setup.host_keys import HostKeys
 from commands.setup.installation import Installation, rename_durably
+from commands.setup.log_directories import ask_about_empty, check_directories, read_directories
 from commands.setup.members import read_membership, set_addresses
-from commands.setup.node_options import choose_key, choose_node, read_host, read_receivers, share_receivers
+from commands.setup.node_options import (
+    choose_node,
+    read_host,
+    read_option_files,
+    share_receivers,
+)
 from commands.setup.node_settings import ADMIN_USER, NodeSpec
 from commands.setup.node_setup import NodeSetup
 from commands.setup.plan import Plan, SetupError, say
-from commands.setup.restoring import choose_point, plan_restore, replace_outdated_key
+from commands.setup.restoring import choose_point, choose_source, plan_restore, replace_outdated_key
 from commands.setup.retention import describe_hold, plan_chosen_retention, plan_first_retention
 from commands.setup.rules.host import Host, HostState, check_data_of_new_cluster, check_no_survivor, require_node
 from commands.setup.summary import describe_host
@@ -41,6 +49,7 @@ from commands.setup.users import (
 )
 from commands.terminal.rows import warn
 from common.listing import some_of
+from protocol.extensions.files import RESTORE_IN_PROGRESS
 from storage.backup.points import PointHeader
 
 FIRST_ID = 1
@@ -53,7 +62,7 @@ def run(options: argparse.Namespace) -> None:
         )
     installation = open_installation(options.dir)
     host = read_host(installation)
-    old_key = installation.read_key()
+    read_option_files(options)
     if options.restore:
         setup = _plan_restored_cluster(installation, host, options)
     elif host.may_found_cluster:
@@ -61,6 +70,8 @@ def run(options: argparse.Namespace) -> None:
     else:
         setup = _plan_existing_cluster(installation, host, options)
     setup.plan_start()
+    if setup.has_new_disk:
+        setup.plan.add(f"Wait until node {setup.node.id} has copied its partitions", lambda: _wait_for_replicas(setup))
     if options.retention is not None:
         plan_chosen_retention(setup, options.retention)
     setup.plan.add(f"Set up the users {' and '.join(BUILT_IN_USERS)}", lambda: _set_users(setup))
@@ -69,7 +80,7 @@ def run(options: argparse.Namespace) -> None:
     setup.plan_watcher()
     if setup.plan.execute(is_dry_run=options.dry_run, is_confirmed=options.yes):
         installation.restore_marker.unlink(missing_ok=True)
-        _print_summary(setup, old_key, options)
+        _print_summary(setup, options)
 
 
 def _plan_new_cluster(installation: Installation, host: Host, options: argparse.Namespace) -> NodeSetup:
@@ -84,12 +95,12 @@ def _plan_new_cluster(installation: Installation, host: Host, options: argparse.
         check_data_of_new_cluster(host.state, node, identity, cluster_id)
     key = replace(key, cluster_id=cluster_id, user_id=choose_user_id(installation, None))
     key = set_addresses(key, [node.broker_address], [node.controller_address])
-    setup = _plan_files(installation, options, node, key, unfinished, installation.founding_key)
+    setup, _ = _plan_host(installation, node, _apply_options(installation, options, key, [key]))
+    _plan_files(setup, options, unfinished, installation.founding_key)
     if source is not None:
         adoption.plan_adoption(setup, source)
     elif identity is None:
-        check_empty(node.data)
-        setup.plan_format("--standalone")
+        setup.plan_format(check_directories(installation, node, cluster_id), founds_cluster=True)
     setup.plan.add(f"Store the key as {installation.key}", lambda: _store_key(installation))
     return setup
 
@@ -97,69 +108,108 @@ def _plan_new_cluster(installation: Installation, host: Host, options: argparse.
 def _plan_existing_cluster(installation: Installation, host: Host, options: argparse.Namespace) -> NodeSetup:
     """Finishes an interrupted `init`, or applies new options such as a backup."""
     old = require_node(installation, host, options.host)
-    key = read_key(installation.key)
+    keys = HostKeys(installation)
+    key = keys.choose()
+    installed = keys.installed or key
     if options.adopt and getattr(read_identity(options.adopt), "cluster_id", None) != key.cluster_id:
         raise SetupError(f"this machine has cluster {key.cluster_id} already, and only a new one can adopt data")
-    setup = _plan_files(installation, options, choose_node(installation, options, old.id, old.replicas), key, key)
-    backup_encryption.check_change(setup, key)
+    node = choose_node(installation, options, old.id, old.replicas)
+    directories = check_directories(installation, node, key.cluster_id)
+    key = _apply_options(installation, options, key, keys.candidates)
+    setup, latest = _plan_host(installation, node, key)
+    if latest is not None and key.backup_url != installed.backup_url:
+        backup_checks.check_same_history(setup, latest)
+    # Another node may have moved on. Only the option brings the cluster back from there.
+    if key.backup_url and backup_moves.read_marker(installation, key):
+        if options.backup:
+            setup.update_key(renew_revisions(key, BACKUP))
+            setup.must_save_key = True
+            setup.plan_backup_move(keys.candidates)
+    elif key.backup_url:
+        setup.plan_backup_move(keys.candidates)
+    _plan_files(setup, options, installed)
+    backup_encryption.check_change(setup, installed)
+    setup.plan_format(directories)
     return setup
 
 
 def _plan_restored_cluster(installation: Installation, host: Host, options: argparse.Namespace) -> NodeSetup:
-    saved = choose_key(installation, options.key, may_be_replaced=True)
-    if not (saved.backup_url or options.backup):
-        raise SetupError("the key names no backup. If the cluster got one later, add --backup URL")
+    keys = HostKeys(installation, options.key)
+    saved = keys.merge(keys.given or keys.choose_ca(), keys.candidates)
     if host.node is not None:
-        check_no_survivor(installation, host.state, host.node.data, has_data=host.has_data)
+        _check_no_survivor(installation, host, host.node)
     node = choose_node(installation, options, FIRST_ID, replicas=1)
-    check_no_survivor(installation, host.state, node.data, has_data=read_identity(node.data) is not None)
-    key = backup_store.apply_backup_options(saved, options)
-    key = backup_encryption.choose_restored_secret(installation, key, options)
-    if not options.backup:
-        backup_store.check_not_moved(installation, key)
-    key = replace_outdated_key(installation, key)
+    _check_no_survivor(installation, host, node)
+    secret = find_given_secret(installation, options, saved, keys.candidates)
+    key = replace_outdated_key(installation, choose_source(installation, keys, saved, secret, options), keys.own)
     key = set_addresses(key, [node.broker_address], [node.controller_address])
     point = choose_point(installation, node.data, key, saved, options)
-    setup = _plan_files(installation, options, node, key, installation.read_key(), point=point)
+    # The restored cluster's key is newer than all that the old machines have.
+    key = renew_revisions(_apply_options(installation, options, key, keys.candidates), CA, BACKUP, CREDENTIALS)
+    setup, _ = _plan_host(installation, node, key)
+    setup.must_save_key = True
+    _plan_files(setup, options, keys.installed, point=point)
     if point is not None:
+        if not (node.data / RESTORE_IN_PROGRESS).exists():
+            ask_about_empty(setup.plan, check_directories(installation, node, key.cluster_id))
         plan_restore(setup, point, options)
+    setup.plan_backup_move(keys.candidates)  # Only now, because a restore that fails has moved nothing.
     return setup
+
+
+def _check_no_survivor(installation: Installation, host: Host, node: NodeSpec) -> None:
+    """An interrupted restore may have formatted some directories, and not yet the one with the metadata."""
+    has_begun = host.has_restore_marker and (node.data / RESTORE_IN_PROGRESS).exists()
+    check_no_survivor(installation, host.state, [] if has_begun else read_directories(installation, node).formatted)
+
+
+def _apply_options(
+    installation: Installation, options: argparse.Namespace, old: ClusterKey, known: Sequence[ClusterKey]
+) -> ClusterKey:
+    secret = find_given_secret(installation, options, old, known)
+    key = backup_store.apply_backup_options(share_receivers(old, options.receivers), options)
+    key = backup_encryption.apply_option(installation, key, old.backup_url, options, secret)
+    check_used(secret, key)
+    return key
+
+
+def _plan_host(installation: Installation, node: NodeSpec, key: ClusterKey) -> tuple[NodeSetup, PointHeader | None]:
+    """Also checks the backup's store, and returns its latest point."""
+    setup = NodeSetup(Plan(), installation, node, key)
+    setup.plan_host()
+    latest = backup_store.read_latest_point(installation, key) if key.backup_url else None
+    backup_store.plan_folder_access(setup.plan, installation, key)
+    return setup, latest
 
 
 def _plan_files(
-    installation: Installation,
+    setup: NodeSetup,
     options: argparse.Namespace,
-    node: NodeSpec,
-    key: ClusterKey,
     old_key: ClusterKey | None,
     key_file: Path | None = None,
     point: PointHeader | None = None,
-) -> NodeSetup:
+) -> None:
     """`point` is the backup point that is to be restored."""
-    receivers = read_receivers(options)
-    key = backup_store.apply_backup_options(share_receivers(key, receivers), options)
-    key = backup_encryption.apply_option(installation, key, old_key.backup_url if old_key else None, options)
-    setup = NodeSetup(Plan(), installation, node, key)
-    setup.plan_host()
-    if key.backup_url:
-        backup_store.read_latest_point(installation, key)
-        backup_store.plan_folder_access(setup.plan, installation, key)
-    if old_key is not None and old_key.backup_url not in (None, key.backup_url) and not options.restore:
-        move = partial(backup_store.record_move, installation, old_key, key)
-        setup.plan.add(f"Note the new URL in the backup at {old_key.backup_url}", move)
+    if options.backup_credentials:
+        setup.override_credentials()
     setup.upgrade_defaults()
-    SettingsPlanner(setup, options.settings).plan_new_member({} if point is None else point.known_settings)
+    SettingsPlanner(setup, options.given_settings).plan_new_member({} if point is None else point.known_settings)
     if point is not None:
         plan_first_retention(setup, options.retention, are_settings_known=point.has_settings)
-    elif options.adopt and key_file == installation.founding_key:
+    elif options.adopt and key_file is not None:
         plan_first_retention(setup, options.retention, are_settings_known=False)
-    setup.plan_files(old_key, key_file=key_file, receivers=receivers)
-    return setup
+    setup.plan_files(old_key, key_file=key_file, receivers=options.receivers)
 
 
 def _store_key(installation: Installation) -> None:
     installation.write(installation.users_marker, b"")
+    installation.write(installation.applied_key, installation.founding_key.read_bytes())
     rename_durably(installation.founding_key, installation.key)
+
+
+def _wait_for_replicas(setup: NodeSetup) -> None:
+    with setup.connect() as client:
+        setup.wait_for_replicas(client)
 
 
 def _set_users(setup: NodeSetup) -> None:
@@ -186,24 +236,21 @@ def _set_users(setup: NodeSetup) -> None:
 
 def _check_backup(setup: NodeSetup) -> None:
     with setup.connect() as client:
-        members = read_membership(client).members.values()
-        others = [each for each in members if each.id != setup.node.id]
-        if lacking := [each.id for each in others if each.settings.get("barnabas.backup.url") != setup.key.backup_url]:
-            warn(
-                f"the backup is not checked, because node {some_of(lacking)} is down or does not have it yet. It works "
-                "only once all nodes have it: copy the key to each, and repeat its `barnabas join`"
-            )
-        else:
-            backup_store.wait_for_backup(client, setup.node.id)
-            # The node may have a secret from an edited file, and the key is all that the owner saves.
+        cluster = read_membership(client)
+        if backup_checks.check_agreement(setup, cluster, []):
+            backup_checks.wait_for_backup(client, setup.node.id, cluster.members)
+            # The node may have a secret from its unit, and the key is all that the owner saves.
             if problem := backup_store.find_secret_problem(setup.installation, setup.key):
                 raise SetupError(problem)
+        elif down := [each.id for each in cluster.members.values() if not each.is_serving]:
+            warn(f"the backup is not checked, because node {some_of(down)} is down")
 
 
-def _print_summary(setup: NodeSetup, old_key: ClusterKey | None, options: argparse.Namespace) -> None:
+def _print_summary(setup: NodeSetup, options: argparse.Namespace) -> None:
     installation = setup.installation
     node = setup.node
     key = setup.key
+    advice = f"Save {installation.key} again," if setup.must_save_key else f"Keep a copy of {installation.key}"
     say(f"Node {node.id} of cluster {key.cluster_id} serves {Address(node.host, node.ports.clients)}.", "")
     if options.adopt:
         say(
@@ -212,14 +259,12 @@ def _print_summary(setup: NodeSetup, old_key: ClusterKey | None, options: argpar
         )
     if not key.backup_url:
         say("Backup    There is none. Run this command again with --backup URL.")
-    elif setup.is_running and (options.backup or options.backup_credentials or options.encrypt_backup):
-        say("Backup    If there are other nodes, copy the key to each, and repeat its `barnabas join`.")
     say(
-        *backup_encryption.describe_encryption(installation, key, old_key),
+        *backup_encryption.describe_encryption(installation, key),
         *backup_store.describe_folder_risk(installation, key),
         *describe_hold(setup),
         *describe_host(installation, node),
-        f"Key       Keep a copy of {installation.key} away from this machine, as in a password manager.",
+        f"Key       {advice} away from this machine, as in a password manager.",
         "          You need it to add machines and to restore the backup. It grants full access.",
         "",
     )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import fcntl
 import grp
 import os
@@ -35,6 +36,8 @@ class Installation:
         self.is_system = self.folder == SYSTEM_DIRECTORY
         self.default_data = SYSTEM_DATA if self.is_system else self.folder / "data"
         self.key = self.folder / "cluster.key"
+        self.applied_key = self.folder / ".applied.key"
+        """The key from which the files were generated. Releases up to 0.6.0 neither write nor update it."""
         self.ca = self.folder / "ca.pem"
         self.node_store = self.folder / "node.pem"
         self.admin_store = self.folder / "admin.pem"
@@ -50,6 +53,8 @@ class Installation:
         self.next_key = self.folder / ".next.key"
         self.restore_marker = self.folder / ".restoring"
         self.restart_marker = self.folder / ".restart-needed"
+        self.key_notice = self.folder / ".key-unsaved"
+        """The request to save the changed key, which a repeated command prints again."""
         self.users_marker = self.folder / ".users-needed"
         """A new cluster does not have the passwords of its key yet."""
         self._lock: int | None = None
@@ -67,6 +72,22 @@ class Installation:
 
     def read_key(self) -> ClusterKey | None:
         return read_key(self.key) if self.key.exists() else None
+
+    def read_applied_key(self) -> ClusterKey | None:
+        """A hidden file outlasts `rm *`, so it counts only beside the settings of its cluster."""
+        if not (self.applied_key.exists() and self.server_settings.exists()):
+            return None
+        key = read_key(self.applied_key)
+        return key if read_properties(str(self.server_settings)).get(CLUSTER_ID_KEY) == key.cluster_id else None
+
+    def read_key_in_use(self) -> ClusterKey:
+        """Returns a key with which a command reaches the node, even if another was copied over the host's own."""
+        key = read_key(self.key)
+        return key if self.trusts(key) else self.read_applied_key() or key
+
+    def trusts(self, key: ClusterKey) -> bool:
+        """The user may have added other certificates to the file."""
+        return self.ca.exists() and base64.b64encode(key.ca_certificate) in b"".join(self.ca.read_bytes().split())
 
     def find_foreign_files(self) -> list[Path]:
         """Returns the files that these commands would write, and that come from somewhere else."""

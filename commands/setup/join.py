@@ -7,71 +7,75 @@ caught up. Auto-join stays off, so a replaced machine that returns cannot ask fo
 from __future__ import annotations
 
 import argparse
-from pathlib import Path
-
-from msgspec.structs import replace
 
 from admin.node_file import NodeFile
 from admin.votes import give_vote
-from broker.node.formatting import METADATA_DIRECTORY
 from client.addresses import Address
 from client.client import Client
 from client.errors import ClientError
 from client.topics import all_topics
-from commands.setup import backup_store
+from commands.setup import backup_checks, backup_store
 from commands.setup.carried_settings import SettingsPlanner, ask_for_settings
-from commands.setup.cluster_key import ClusterKey
-from commands.setup.host_checks import check_empty, list_contents, open_installation, read_identity
+from commands.setup.cluster_key import BACKUP, ClusterKey
+from commands.setup.given_secret import check_used, find_given_secret
+from commands.setup.host_checks import (
+    list_contents,
+    open_installation,
+    read_stored_settings,
+)
+from commands.setup.host_keys import HostKeys
+from commands.setup.log_directories import LogDirectories, check_directories, has_partitions
 from commands.setup.members import Membership, check_members_reachable, connect_with_key, read_membership, set_addresses
-from commands.setup.node_options import choose_key, choose_node, read_receivers, share_receivers
+from commands.setup.node_options import (
+    GivenSettings,
+    choose_node,
+    read_option_files,
+    share_receivers,
+)
 from commands.setup.node_settings import REPLICAS, choose_ports
 from commands.setup.node_setup import NodeSetup
 from commands.setup.peer_checks import check_own_ports, warn_of_faulty_nodes
 from commands.setup.plan import Plan, SetupError, say
 from commands.setup.rules import joining
+from commands.setup.rules.backups import ReportedBackup, read_reported, select_running
 from commands.setup.summary import describe_host
 from commands.terminal.rows import warn
 from common.listing import some_of
 from config.restore_keys import GENERATION
 from credentials.errors import HandshakeError
-from fsck.metadata_salvage import SalvagedMetadata
-from storage.files import DiskFiles
 
 
 def run(options: argparse.Namespace) -> None:
     installation = open_installation(options.dir)
-    old_key = installation.read_key()
-    key = choose_key(installation, options.key)
+    keys = HostKeys(installation, options.key)
+    key = keys.choose_ca()
     node = choose_node(installation, options, options.id, REPLICAS)
-    receivers = read_receivers(options)
-    identity = read_identity(node.find_data())
-    if identity is None:
-        check_empty(node.data)
-    else:
-        joining.check_own_data(node, identity, key.cluster_id)
-    with _connect(key, old_key, options) as client:
+    read_option_files(options)
+    directories = check_directories(installation, node, key.cluster_id)
+    has_data = node.data in directories.formatted
+    with _connect(key, keys, options) as client:
         cluster = read_membership(client)
-        keeps_role = identity is not None and installation.is_set_up and node.is_controller
+        keeps_role = has_data and installation.is_set_up and node.is_controller
         node = node._replace(is_controller=options.vote or keeps_role or joining.needs_controller(node.id, cluster))
-        setup = NodeSetup(Plan(), installation, node, share_receivers(key, receivers))
+        setup = NodeSetup(Plan(), installation, node, key)
         setup.plan_host()
-        joining.check_id(node, cluster, is_running=setup.is_running, has_data=identity is not None)
-        if identity is not None:
-            _check_same_history(setup, cluster)
+        joining.check_id(node, cluster, is_running=setup.is_running, has_data=has_data)
+        _check_same_history(setup, cluster, directories)
         joining.check_same_network(node, cluster)
         warn_of_faulty_nodes(client, client.view().nodes.keys() - {node.id})
         check_members_reachable(cluster)
-        _update_key(setup, cluster)
-        _plan_settings(setup, client, cluster, options.settings)
+        _update_key(setup, cluster, keys, options, has_data=has_data)
+        _plan_backup_access(setup, cluster, has_data=has_data)
+        _plan_settings(setup, client, cluster, options.given_settings)
         setup.upgrade_defaults()
-        setup.plan_files(old_key, receivers=receivers)
-        if identity is None:
+        setup.plan_files(keys.installed, receivers=options.receivers)
+        if not has_data:
             _ask_about_only_copies(setup, client)
-            setup.plan_format(*(["--no-initial-controllers"] if node.is_controller else []))
+        setup.plan_format(directories)
         setup.plan_start()
         setup.plan.add(
             f"Check that the other nodes reach node {node.id}",
-            lambda: check_own_ports(setup, client, is_new=identity is None),
+            lambda: check_own_ports(setup, client, is_new=not has_data),
         )
         if joining.needs_vote(node, cluster, is_requested=options.vote):
             if others := joining.find_voters_on_same_machine(node, cluster):
@@ -81,15 +85,22 @@ def run(options: argparse.Namespace) -> None:
                 f"Make sure that node {node.id} votes", lambda: give_vote(client, NodeFile(file).controller())
             )
         setup.plan.add(f"Wait until node {node.id} has copied its partitions", lambda: setup.wait_for_replicas(client))
+        if setup.key.backup_url or any(read_reported(each.settings).url for each in cluster.serving):
+            setup.plan.add(
+                "Check that all nodes have the same backup",
+                lambda: backup_checks.check_agreement(setup, cluster, keys.candidates),
+            )
         setup.plan_watcher()
         if setup.plan.execute(is_dry_run=options.dry_run, is_confirmed=options.yes):
             installation.restore_marker.unlink(missing_ok=True)
             _print_summary(setup, cluster, has_asked_for_vote=options.vote)
 
 
-def _connect(key: ClusterKey, old_key: ClusterKey | None, options: argparse.Namespace) -> Client:
+def _connect(key: ClusterKey, keys: HostKeys, options: argparse.Namespace) -> Client:
     given = [Address(host, choose_ports(port or options.port).nodes) for host, port in options.via]
-    client = connect_with_key(key, given or [*key.brokers, *(old_key.brokers if old_key else ())])
+    client = connect_with_key(
+        key, given or dict.fromkeys(address for each in keys.candidates for address in each.brokers)
+    )
     try:
         client.retry(client.view)
     except ClientError as error:
@@ -99,39 +110,66 @@ def _connect(key: ClusterKey, old_key: ClusterKey | None, options: argparse.Name
             )
         else:
             advice = (
-                "Check the firewall. If the key's addresses are outdated, name a running node with --via HOST. If most "
-                "nodes are lost for good, use `barnabas init --restore`"
+                "Check the firewall. If the key's addresses are outdated, name a running node with --via HOST. If the "
+                "cluster needs this node, and that has its data, `barnabas init HOST` starts it. If most nodes are "
+                "lost for good, use `barnabas init --restore`"
             )
         raise SetupError(f"the cluster cannot be reached: {error}\n{advice}.") from None
     return client
 
 
-def _check_same_history(setup: NodeSetup, cluster: Membership) -> None:
+def _check_same_history(setup: NodeSetup, cluster: Membership, directories: LogDirectories) -> None:
     node = setup.node
     if any(each.address == node.broker_address for each in cluster.serving):
         return
-    metadata = SalvagedMetadata(DiskFiles(), str(node.find_data() / METADATA_DIRECTORY))
-    generation = metadata.image.configs.of_cluster().get(GENERATION, "") if metadata.end_offset else None
-    joining.check_same_history(setup.installation, node, cluster, generation)
+    settings = read_stored_settings(node)
+    generation = None if settings is None else settings.get(GENERATION, "")
+    joining.check_same_history(setup.installation, directories.formatted, cluster, generation)
+    if settings is None:
+        used = [each for each in directories.formatted if each != node.data and has_partitions(each)]
+        joining.check_remaining_disks(setup.installation, node.id, used, cluster)
 
 
-def _update_key(setup: NodeSetup, cluster: Membership) -> None:
+def _choose_key(setup: NodeSetup, cluster: Membership, keys: HostKeys, *, has_data: bool) -> ClusterKey:
+    running = [read_reported(each.settings) for each in cluster.serving]
+    if has_data and keys.installed is not None:  # A stopped node would start with it.
+        running.append(ReportedBackup(keys.installed.backup_url, keys.installed.secret_id))
+    key = keys.merge(setup.key, select_running(keys.candidates, running) if running else keys.candidates)
+    newest = max(keys.candidates, key=lambda each: each.revision_of(BACKUP))
+    if newest.backup_url and newest.backup != key.backup:
+        warn(
+            f"the cluster does not use the key's backup at {newest.backup_url}, so this node gets the cluster's "
+            f"({key.backup_url or 'none'}). `barnabas init HOST --backup URL` changes that"
+        )
+        setup.must_save_key = True
+    if key.serial < max(each.serial for each in keys.candidates):
+        warn("the cluster was restored with a key that had been replaced: run `barnabas replace-key` again")
+    if any(each.id == setup.node.id and not read_reported(each.settings).matches(key) for each in cluster.serving):
+        setup.require_restart()
+    return key
+
+
+def _update_key(
+    setup: NodeSetup, cluster: Membership, keys: HostKeys, options: argparse.Namespace, *, has_data: bool
+) -> None:
     """The running cluster knows its addresses and its backup better than a saved key does."""
     node = setup.node
-    key = cluster.update_addresses(setup.key, without=node.id)
+    chosen = _choose_key(setup, cluster, keys, has_data=has_data)
+    check_used(find_given_secret(setup.installation, options, chosen, keys.candidates), chosen)
+    key = cluster.update_addresses(share_receivers(chosen, options.receivers), without=node.id)
+    setup.must_save_key |= key.watch_variables != chosen.watch_variables
     own = [node.controller_address] if node.is_controller else []
-    key = set_addresses(key, [*key.brokers, node.broker_address], [*key.controllers, *own])
-    urls = sorted({each.settings.get("barnabas.backup.url", "") for each in cluster.serving} - {""})
-    is_outdated = key.backup_url not in urls
-    if is_outdated:
-        key = replace(key, backup_url=next(iter(urls), None))
-    setup.update_key(key)
+    setup.update_key(set_addresses(key, [*key.brokers, node.broker_address], [*key.controllers, *own]))
+
+
+def _plan_backup_access(setup: NodeSetup, cluster: Membership, *, has_data: bool) -> None:
+    key = setup.key
     if not key.backup_url:
         return
     folder = backup_store.find_folder(key)
-    if folder is None and is_outdated:
-        raise SetupError(f"the cluster backs up to {key.backup_url}, and this key is older: copy it from a node again")
-    if folder is not None and not (folder.is_dir() and (read_identity(node.find_data()) or list_contents(folder))):
+    # A new folder stays empty until all nodes have its URL.
+    may_be_empty = has_data or not all(read_reported(each.settings).matches(key) for each in cluster.serving)
+    if folder is not None and not (folder.is_dir() and (may_be_empty or list_contents(folder))):
         raise SetupError(f"the cluster backs up to {folder}, which all nodes must share: mount it here too")
     secret_problem = None
     try:
@@ -145,7 +183,7 @@ def _update_key(setup: NodeSetup, cluster: Membership) -> None:
     backup_store.plan_folder_access(setup.plan, setup.installation, key)
 
 
-def _plan_settings(setup: NodeSetup, client: Client, cluster: Membership, given: Path | None) -> None:
+def _plan_settings(setup: NodeSetup, client: Client, cluster: Membership, given: GivenSettings | None) -> None:
     joining.check_settings_known(cluster, has_file=setup.installation.is_set_up)
     reported = {each.id: ask_for_settings(client, each.id) for each in cluster.serving}
     planner = SettingsPlanner(setup, given)
@@ -161,7 +199,7 @@ def _plan_settings(setup: NodeSetup, client: Client, cluster: Membership, given:
 def _ask_about_only_copies(setup: NodeSetup, client: Client) -> None:
     node_id = setup.node.id
     if topics := joining.find_only_copies(node_id, all_topics(client)):
-        setup.plan.question = (
+        setup.plan.ask(
             f"Only the old disk of node {node_id} has all records of {some_of(topics)}, and no other node can give "
             "them to an empty one. Join without these records?"
         )
@@ -170,6 +208,8 @@ def _ask_about_only_copies(setup: NodeSetup, client: Client) -> None:
 def _print_summary(setup: NodeSetup, before: Membership, *, has_asked_for_vote: bool) -> None:
     node = setup.node
     say(f"Node {node.id} has joined cluster {setup.key.cluster_id}.", "", *describe_host(setup.installation, node), "")
+    if setup.must_save_key:
+        say(f"Save {setup.installation.key} again: it has changed.")
     if len(before.votes.voters) == 1:
         first = before.members[next(iter(before.votes.voters))]
         say(

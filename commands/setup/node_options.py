@@ -5,23 +5,30 @@ from __future__ import annotations
 import argparse
 import os
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from admin.watch.receivers import HttpReceiver
 from commands.secret_files import read_urls
-from commands.setup.cluster_key import ClusterKey, count_revision, keep_newer_settings, read_key
+from commands.setup.cluster_key import ClusterKey, count_revision
+from commands.setup.environment_file import read_credentials
 from commands.setup.host_checks import choose_bind_address, read_identity
 from commands.setup.installation import Installation
-from commands.setup.node_settings import NodeSpec, choose_ports, load_config, read_spec
+from commands.setup.node_settings import NodeSpec, choose_ports, read_spec
 from commands.setup.plan import SetupError
 from commands.setup.rules.host import Host, check_same_node
-from commands.setup.rules.keys import check_not_outdated, check_same_cluster
-from commands.terminal.rows import warn
+from config.definition import ConfigError
+from config.key_scopes import find_table_name
+from config.property_file import read_properties
 
 WATCH_PREFIX: Final = "BARNABAS_WATCH_"
 PING_VARIABLE: Final = f"{WATCH_PREFIX}PING"
+
+
+class GivenSettings(NamedTuple):
+    file: Path
+    values: dict[str, str]
 
 
 def read_host(installation: Installation) -> Host:
@@ -56,23 +63,26 @@ def choose_node(installation: Installation, options: argparse.Namespace, node_id
     return old
 
 
-def choose_key(installation: Installation, file: Path | None, *, may_be_replaced: bool = False) -> ClusterKey:
-    """Returns the key of `--key`, or else the host's own. It must fit the node that the host has."""
-    own = installation.read_key()
-    if file is None:
-        if own is None:
-            raise SetupError(f"{installation.key} does not exist: name a copy of the cluster's key with --key FILE")
-        return own
-    key = read_key(file)
-    if file.stat().st_mode & 0o044:
-        warn(f"other users may be able to read {file}, which grants full access to the cluster: delete it afterwards")
-    own_id = (
-        load_config(installation).barnabas_cluster_id if installation.is_set_up else getattr(own, "cluster_id", None)
-    )
-    check_same_cluster(installation, key, own_id)
-    if not may_be_replaced:
-        check_not_outdated(installation, file, key, own)
-    return keep_newer_settings(key, own)
+def read_option_files(options: argparse.Namespace) -> None:
+    """Adds their contents to the options. A file with secrets may be a pipe, which can be read only once."""
+    settings, credentials = getattr(options, "settings", None), getattr(options, "backup_credentials", None)
+    options.given_settings = settings and read_given_settings(settings)
+    options.credentials = read_credentials(credentials) if credentials else {}
+    options.receivers = read_receivers(options) if "notify" in options else {}
+
+
+def read_given_settings(file: Path) -> GivenSettings:
+    try:
+        entries = list(read_properties(file))
+    except ConfigError as error:
+        raise SetupError(str(error)) from None
+    given = {each.key: each.value.strip() for each in entries}
+    if not given:
+        raise SetupError(f"{file} has no line KEY=VALUE")
+    # The message does not quote them: a secret in a line of its own reads as a key.
+    if unknown := [each.line for each in entries if find_table_name(each.key, given) is None]:
+        raise SetupError(f"line {unknown[0]} of {file} sets no key of server.properties")
+    return GivenSettings(file, given)
 
 
 def read_receivers(options: argparse.Namespace) -> dict[str, str]:

@@ -6,15 +6,26 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from admin.votes import observe_votes
 from client.availability.rules import Allowances
 from client.client import Client
 from client.topics import all_topics
-from commands.setup.cluster_key import ClusterKey, describe_changes
+from commands.setup import backup_moves
+from commands.setup.cluster_key import ClusterKey
 from commands.setup.environment_file import find_misread_lines
 from commands.setup.file_changes import FileChange, plan_content, plan_settings, read_settings
 from commands.setup.host_checks import check_ports_free, check_service_access, check_unused
 from commands.setup.installation import FOR_SERVICE, PRIVATE, PUBLIC, SERVICE_USER, Installation
+from commands.setup.key_changes import (
+    build_notice,
+    choose_node_variables,
+    find_unapplied_variables,
+    plan_key_file,
+    plan_key_files,
+)
+from commands.setup.log_directories import LogDirectories, ask_about_empty, list_directories, read_directories
 from commands.setup.members import connect_with_key, has_active_controller, is_node_at, wait_until_each_can_stop
 from commands.setup.node_settings import (
     ADMIN_USER,
@@ -27,14 +38,14 @@ from commands.setup.node_settings import (
     load_config,
     read_spec,
 )
-from commands.setup.plan import Plan, SetupError, wait_until_clear
+from commands.setup.plan import Plan, SetupError, say, wait_until_clear
 from commands.setup.receiver_check import try_receivers
+from commands.setup.rules.backups import URL_KEY
 from commands.setup.services import NODE_UNIT, WATCH_UNIT, find_services, run_as_service
 from commands.setup.units import UNIT_FOLDER, choose_user_id, create_service_user, plan_units, update_unit_exceptions
 from commands.terminal.rows import warn
 from common.listing import some_of
 from common.quantities import pluralize
-from config.backup_secret import SECRET_VARIABLE
 from config.gateway import REST_HTTPS_KEY
 
 
@@ -50,9 +61,13 @@ class NodeSetup:
         self._is_running = self.services.node.is_running()
         self._needs_restart = installation.restart_marker.exists()
         self._overrides: dict[str, str | None] = {}
+        self._overrides_credentials = False
         self._is_upgrade = False
         self._has_planned_files = False
         self._new_receivers: dict[str, str] = {}
+        self.has_new_disk = False
+        self.must_save_key = False
+        """`plan_files` sets it for a new CA, backup or receiver. A command sets it before that for other changes."""
 
     @property
     def key(self) -> ClusterKey:
@@ -76,6 +91,11 @@ class NodeSetup:
         assert not self._has_planned_files
         self._overrides.update(settings)
 
+    def override_credentials(self) -> None:
+        """Sets the key's credentials in node.env, even over the user's edits."""
+        assert not self._has_planned_files
+        self._overrides_credentials = True
+
     def read_planned_settings(self) -> dict[str, str]:
         """Returns the present server.properties, if any, with the overrides so far."""
         settings = {**read_settings(self.installation.server_settings), **self._overrides}
@@ -91,7 +111,7 @@ class NodeSetup:
     def list_new_defaults(self) -> list[FileChange]:
         """Returns the changes of `upgrade_defaults` alone, without missing files and certificates."""
         self.upgrade_defaults()
-        return [each for each in self._plan_generated_files(self.node, self.key, {}) if each.values is not None]
+        return [each for each in self._plan_generated_files(self.node, self.key, {}, {}) if each.values is not None]
 
     def _keep_scheme_of_rest_proxy(self) -> None:
         """The clients of an existing proxy have its URL."""
@@ -120,16 +140,35 @@ class NodeSetup:
         user_id = choose_user_id(self.installation, self.key.user_id)
         if user_id is not None:
             check_service_access(user_id, self.node.find_data())
+            for each in {*read_directories(self.installation, self.node).unformatted} - {self.node.data}:
+                check_service_access(user_id, each)
             if self.installation.find_service_user() is None:
                 self.plan.add(f"Create the system user {SERVICE_USER}", lambda: create_service_user(user_id))
+
+    def plan_backup_move(self, known: Sequence[ClusterKey]) -> None:
+        """Plans markers that lead from the other backups of these keys to this one."""
+        if left := backup_moves.list_left_backups(self.installation, self.key, known):
+            urls = ", ".join(str(each.backup_url) for each in left)
+            move = partial(backup_moves.record_move, self.installation, self.key, left)
+            self.plan.add(f"Note the new URL in the backup at {urls}", move)
 
     def plan_files(
         self, old_key: ClusterKey | None, *, key_file: Path | None = None, receivers: Mapping[str, str] | None = None
     ) -> None:
-        """`old_key` is the key from which the present files were generated. `receivers` are this host's own."""
+        """`old_key` is the key from which the present files were generated. `receivers` are this host's own.
+        `key_file` is the place of a key whose cluster has never run."""
         installation = self.installation
         old_node = read_spec(installation) if installation.is_set_up else self.node
-        changes = self._plan_generated_files(old_node, old_key or self.key, receivers or {})
+        stored = installation.read_key()
+        applied = installation.read_applied_key()
+        before = [each for each in (applied, old_key, stored) if each is not None]
+        self._overrides |= self._move_first_directory(old_node) | {URL_KEY: self.key.backup_url}
+        if applied is None and stored is not None:
+            warn(*find_unapplied_variables(installation, old_key or stored, self.key))
+        variables = choose_node_variables(installation, self.key, before)
+        if self._overrides_credentials:
+            variables |= self.key.backup_variables
+        changes = self._plan_generated_files(old_node, old_key or self.key, receivers or {}, variables)
         self._has_planned_files = True
         # A host that joins takes its receivers from the key, and may have no way out to them.
         inherited = {} if installation.watch_variables.exists() else self.key.watch_variables
@@ -142,29 +181,43 @@ class NodeSetup:
             UNIT_FOLDER / NODE_UNIT,
         )
         # The user may have put the new URL into the file already, without a restart.
-        if _affects(changes, read_at_start) or (old_key or self.key).backup_url != self.key.backup_url:
+        if _affects(changes, read_at_start) or (applied or stored or self.key).backup != self.key.backup:
             self.require_restart()
-        key_file = key_file or installation.key
-        if old_key is None:
-            # It comes first, so that a repeated command recognizes the other files as its own.
-            changes.insert(0, FileChange(key_file, self.key.encode(), PRIVATE, [f"{installation.key.name}: new"]))
-        elif fields := describe_changes(old_key, self.key):
-            # It comes last, so that a repeated command still sees what has to change in the other files.
-            description = [f"{installation.key.name}: set {', '.join(fields)}"]
-            changes.append(FileChange(key_file, self.key.encode(), PRIVATE, description))
-        if changes:
-            details = [line for each in changes for line in each.description]
-            self.plan.add(f"Write the files in {installation.folder}", lambda: self._write(changes), details)
+        if key_file is None:
+            first, last = plan_key_files(installation, self.key, old_key)
+            notice = build_notice(installation, self.key, before, is_required=self.must_save_key)
+            if not notice and installation.key_notice.exists():
+                notice = installation.key_notice.read_text("utf-8").splitlines()
+        else:
+            first, last, notice = plan_key_file(key_file, self.key, old_key), [], []
+        self.must_save_key = bool(notice)
+        self.plan.after_success = partial(installation.key_notice.unlink, missing_ok=True)
+        if first or changes or last or notice:
+            details = [line for each in (*first, *changes, *last) for line in each.description]
+            write = partial(self._write, first, notice, [*changes, *last])
+            self.plan.add(f"Write the files in {installation.folder}", write, details)
+
+    def _move_first_directory(self, old_node: NodeSpec) -> dict[str, str | None]:
+        """Returns the settings with which `--data` replaces one directory, and keeps the others."""
+        if old_node.data == self.node.data:
+            return {}
+        config = load_config(self.installation)
+        old, new = config.metadata_log_dir, str(self.node.data)
+        return {
+            "log.dirs": ",".join(dict.fromkeys(new if each == old else each for each in config.log_dirs)),
+            "metadata.log.dir": new if config.original.get("metadata.log.dir") else None,
+        }
 
     def _plan_generated_files(
-        self, old_node: NodeSpec, old_key: ClusterKey, receivers: Mapping[str, str]
+        self, old_node: NodeSpec, old_key: ClusterKey, receivers: Mapping[str, str], variables: Mapping[str, str | None]
     ) -> list[FileChange]:
         installation = self.installation
         key = self.key
         authority = key.authority
         changes = []
-        if not installation.ca.exists() or old_key.ca_certificate != key.ca_certificate:
-            changes += plan_content(installation.ca, authority.pem, PUBLIC)
+        has_new_ca = old_key.ca_certificate != key.ca_certificate or not installation.trusts(key)
+        if has_new_ca:  # The key of the present passwords may have been overwritten, and all of them must change.
+            old_key = replace(old_key, ca_private_key=b"")
         for store, name, host in (
             (installation.node_store, NODE_NAME, self.node.host),
             (installation.admin_store, ADMIN_USER, None),
@@ -173,9 +226,9 @@ class NodeSetup:
                 changes += plan_content(store, authority.issue(name, host), FOR_SERVICE)
         changes += plan_content(installation.admin_password, f"{key.derive_password(ADMIN_USER)}\n", FOR_SERVICE)
         plan_file = partial(plan_settings, is_upgrade=self._is_upgrade)
-        # An edit must not last here: the saved key could not restore what the node writes with another secret.
-        secret = {} if key.backup_secret is None else {SECRET_VARIABLE: key.backup_secret}
-        changes += plan_file(installation.node_variables, old_key.node_variables, key.node_variables, PRIVATE, secret)
+        changes += plan_file(
+            installation.node_variables, old_key.node_variables, key.node_variables, PRIVATE, variables
+        )
         changes += plan_file(
             installation.watch_variables, old_key.watch_variables, key.watch_variables, PRIVATE, receivers
         )
@@ -188,22 +241,49 @@ class NodeSetup:
         ):
             before = build(installation, old_node, old_key)
             changes += plan_file(file, before, build(installation, self.node, key), FOR_SERVICE, overrides)
-        return changes
+        # It comes after the passwords, so that a repeated command still sees that they have to change.
+        return changes + (plan_content(installation.ca, authority.pem, PUBLIC) if has_new_ca else [])
 
-    def _write(self, changes: Sequence[FileChange]) -> None:
+    def _write(self, keys: Sequence[FileChange], notice: Sequence[str], changes: Sequence[FileChange]) -> None:
+        """The key comes first, so that the node never has a secret that the owner was not told to save."""
         if self.needs_restart:
             self.installation.write(self.installation.restart_marker, b"")
+        if notice:
+            self.installation.write(self.installation.key_notice, "\n".join(notice).encode(errors="backslashreplace"))
+        for each in keys:
+            self.installation.write(each.file.resolve(), each.content, each.mode)
+        if notice:
+            self.announce_key(notice)
         if _affects(changes, (self.installation.watch_variables, UNIT_FOLDER / WATCH_UNIT)):
             self.services.watcher.stop()
         for each in changes:
             self.installation.write(each.file.resolve(), each.content, each.mode)
 
-    def plan_format(self, *flags: str) -> None:
-        def format_directories() -> None:
-            words = [f"--cluster-id={self.key.cluster_id}", f"--config={self.installation.server_settings}", *flags]
-            run_as_service(self.installation, "format", "--ignore-formatted", *words)
+    def announce_key(self, notice: Sequence[str] = ()) -> None:
+        self.must_save_key = True
+        say(*(f"      {line}" for line in notice or build_notice(self.installation, self.key, [], is_required=True)))
 
-        self.plan_new_data(f"Format {self.node.data} for cluster {self.key.cluster_id}", format_directories)
+    def plan_format(self, directories: LogDirectories, *, founds_cluster: bool = False) -> None:
+        """Plans to format those that need it. A node that has its metadata keeps running until its restart."""
+        installation = self.installation
+        words = [f"--cluster-id={self.key.cluster_id}", f"--config={installation.server_settings}"]
+        if self.node.is_controller:
+            words.append("--standalone" if founds_cluster else "--no-initial-controllers")
+
+        def format_directories() -> None:
+            installation.write(installation.restart_marker, b"")
+            for each in directories.unformatted:
+                installation.give_to_service(each)
+            run_as_service(installation, "format", "--ignore-formatted", *words)
+
+        ask_about_empty(self.plan, directories)
+        text = f"Format {', '.join(map(str, directories.unformatted))} for cluster {self.key.cluster_id}"
+        if self.node.data in directories.unformatted:
+            self.plan_new_data(text, format_directories)
+        elif directories.unformatted:
+            self.has_new_disk = True
+            self.require_restart()
+            self.plan.add(text, format_directories)
 
     def plan_new_data(self, text: str, fill: Callable[[], None], details: Sequence[str] = ()) -> None:
         """Plans a step that fills the node's empty directories, while the node is stopped."""
@@ -217,9 +297,8 @@ class NodeSetup:
 
     def _prepare_directories(self) -> None:
         self.services.node.stop()  # systemd keeps restarting a node that has lost its disk.
-        config = load_config(self.installation)
-        for each in {*config.log_dirs, config.metadata_log_dir}:
-            self.installation.give_to_service(self.installation.folder / each)
+        for each in list_directories(self.installation, self.node):
+            self.installation.give_to_service(each)
 
     def plan_start(self) -> None:
         """Plans a start, or a restart that the clients of a grown cluster do not notice."""

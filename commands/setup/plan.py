@@ -34,6 +34,11 @@ class Plan:
         """If it is set, the user has to confirm the plan."""
         self.after_failure: Callable[[], object] = lambda: None
         """It runs if a step fails or is interrupted."""
+        self.after_success: Callable[[], object] = lambda: None
+
+    def ask(self, question: str) -> None:
+        """One answer confirms all questions."""
+        self.question = question if self.question is None else f"{self.question} {question}"
 
     def add(self, text: str, run: Callable[[], object], details: Sequence[str] = ()) -> None:
         self.steps.append(Step(text, run, details))
@@ -59,6 +64,7 @@ class Plan:
             except (ClientError, OSError) as error:
                 warn(str(error))
             raise
+        self.after_success()
         say("")
         return True
 
@@ -80,9 +86,15 @@ def say(*lines: str) -> None:
     print(escape_lines("\n".join(lines)), flush=True)
 
 
-def wait_until_clear(find_obstacle: Callable[[], str | None], timeout_s: float | None = WAIT_S) -> None:
-    """Polls until there is no obstacle, and reports one that lasts. Raises SetupError after the timeout."""
-    begun_s = time.monotonic()
+def wait_until_clear(
+    find_obstacle: Callable[[], str | None],
+    timeout_s: float | None = WAIT_S,
+    read_progress: Callable[[], int] = lambda: 0,
+) -> None:
+    """Polls until there is no obstacle, and reports one that lasts. Raises SetupError after the timeout, which begins
+    anew whenever the progress rises."""
+    begun_s = progress_s = time.monotonic()
+    progress = read_progress()
     report_s = begun_s + FIRST_REPORT_S
     while True:
         try:
@@ -92,8 +104,10 @@ def wait_until_clear(find_obstacle: Callable[[], str | None], timeout_s: float |
         if obstacle is None:
             return
         now_s = time.monotonic()
-        if timeout_s is not None and now_s - begun_s > timeout_s:
-            raise SetupError(f"after {timeout_s:g} s: {obstacle}")
+        if (latest := read_progress()) > progress:
+            progress, progress_s = latest, now_s
+        if timeout_s is not None and now_s - progress_s > timeout_s:
+            raise SetupError(f"after {timeout_s:g} s{' without progress' if progress else ''}: {obstacle}")
         if now_s >= report_s:
             say(f"      waiting: {obstacle}")
             report_s = now_s + REPORT_S

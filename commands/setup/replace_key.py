@@ -16,11 +16,14 @@ from client.errors import ClientError
 from commands.setup import backup_store, users
 from commands.setup.arguments import CLIENT_NAME
 from commands.setup.client_files import describe_access, plan_client_files, read_client_ca, read_password
-from commands.setup.cluster_key import ClusterKey, create_next_key, keep_newer_settings, read_key
+from commands.setup.cluster_key import ClusterKey, create_next_key, read_key
+from commands.setup.given_secret import check_used, find_given_secret
 from commands.setup.host_checks import open_installation
+from commands.setup.host_keys import HostKeys
 from commands.setup.installation import Installation
+from commands.setup.log_directories import check_can_start
 from commands.setup.members import Membership, connect_with_key, read_membership
-from commands.setup.node_options import choose_key, read_host
+from commands.setup.node_options import read_host, read_option_files
 from commands.setup.node_settings import load_config, read_spec
 from commands.setup.node_setup import NodeSetup
 from commands.setup.plan import Plan, SetupError, say
@@ -33,18 +36,28 @@ def run(options: argparse.Namespace) -> None:
     installation.require_set_up()
     if options.key is not None and options.backup_credentials:
         options.parser.error("--backup-credentials is for the first machine: the new key brings them to the others")
-    old_key = choose_key(installation, None)
+    read_option_files(options)
+    keys = HostKeys(installation, options.key)
+    key = keys.choose()
+    old_key = keys.installed or key
+    check_used(find_given_secret(installation, options, key, keys.candidates), key)
     state = read_host(installation).state
     plan = Plan()
     if options.key is not None:
-        key = choose_key(installation, options.key)
-        check_is_new(options.key, key, is_own_file=options.key.resolve() == installation.key.resolve())
+        check_is_new(options.key, key)
     elif state is HostState.REPLACING_KEY:
-        key = keep_newer_settings(read_key(installation.next_key), old_key)
-    else:
+        next_key = read_key(installation.next_key)
+        key = keys.merge(next_key, [next_key, key])
+    elif installation.trusts(key):
         check_can_create_key(state)
-        key = _plan_new_key(plan, installation, old_key, options)
+        key = _plan_new_key(plan, installation, key, options)
+    else:
+        raise SetupError(
+            f"{installation.key} is a new key already, which this node does not use yet: run "
+            f"`{installation.format_command('replace-key', '--key', str(installation.key))}`"
+        )
     setup = NodeSetup(plan, installation, read_spec(installation), key)
+    check_can_start(installation, setup.node)
     setup.plan_host()
     has_tokens = bool(load_config(installation).delegation_token_secret_key)
     if has_tokens:
@@ -56,7 +69,7 @@ def run(options: argparse.Namespace) -> None:
         plan.add("End all delegation tokens, once all controllers have the key", lambda: _end_tokens(setup, missing))
     setup.plan_watcher()
     if plan.execute(is_dry_run=options.dry_run, is_confirmed=options.yes):
-        _print_summary(setup, missing, is_first=options.key is None)
+        _print_summary(setup, missing, is_first=options.key is None, is_changed=setup.must_save_key)
         if key.backup_variables and key.backup_variables == old_key.backup_variables and options.key is None:
             say(
                 "The old key also has the backup's credentials: replace them with `barnabas init --backup-credentials`."
@@ -74,7 +87,7 @@ def _plan_new_key(
     plan: Plan, installation: Installation, old_key: ClusterKey, options: argparse.Namespace
 ) -> ClusterKey:
     """The new key is stored only after the passwords have changed. Until then, a repeated command starts over."""
-    client = connect_with_key(old_key, old_key.brokers)
+    client = connect_with_key(old_key, [read_spec(installation).broker_address, *old_key.brokers])
     try:
         cluster = read_membership(client)
     except ClientError as error:
@@ -145,8 +158,8 @@ def _print_users(client: Client) -> None:
     )
 
 
-def _print_summary(setup: NodeSetup, missing: list[str], *, is_first: bool) -> None:
-    say(f"Node {setup.node.id} has the new key.")
+def _print_summary(setup: NodeSetup, missing: list[str], *, is_first: bool, is_changed: bool) -> None:
+    say(f"Node {setup.node.id} has the new key." if is_changed else f"Node {setup.node.id} has this key already.")
     if not missing:
         with setup.connect() as client:
             cluster = read_membership(client)

@@ -6,10 +6,15 @@ import argparse
 import time
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from commands.node.restore import START_ADVICE, say_time_zone
-from commands.setup.backup_store import open_backup
+from commands.setup import backup_moves
+from commands.setup.backup_store import apply_backup_options, find_secret_problem, open_backup
 from commands.setup.cluster_key import ClusterKey, create_next_key
+from commands.setup.given_secret import GivenSecret
 from commands.setup.host_checks import check_empty, read_identity
+from commands.setup.host_keys import HostKeys
 from commands.setup.installation import Installation
 from commands.setup.members import is_node_at
 from commands.setup.node_setup import NodeSetup
@@ -28,13 +33,55 @@ from storage.backup.chain import Chain
 from storage.backup.points import PointHeader
 
 
-def replace_outdated_key(installation: Installation, key: ClusterKey) -> ClusterKey:
+def choose_source(
+    installation: Installation,
+    keys: HostKeys,
+    newest: ClusterKey,
+    secret: GivenSecret | None,
+    options: argparse.Namespace,
+) -> ClusterKey:
+    """Returns the newest key with the backup to restore. An earlier backup needs the secret of its time, or none."""
+    if not (newest.backup_url or options.backup):
+        raise SetupError("the key names no backup. If the cluster got one later, add --backup URL")
+    # If keys name the URL, only their secrets count, so that no plain backup stands in for an encrypted one.
+    url = options.backup or newest.backup_url
+    known = [newest, *keys.candidates]
+    named = [each for each in known if each.backup_url == url]
+    if named and options.backup:
+        named.append(replace(named[0], backup_variables=newest.backup_variables))  # Its own may be revoked.
+    candidates = [apply_backup_options(newest.with_backup_of(each), options) for each in named or known]
+    if secret is not None:
+        candidates = [replace(each, backup_secret=secret.text) for each in candidates]
+    key = _find_fitting(installation, candidates if options.backup else candidates[:1])
+    if key.backup_secret != newest.backup_secret:
+        state = "is not encrypted" if key.backup_secret is None else "has another secret than the newest key"
+        warn(f"the backup at {url} {state}, and the restored cluster continues it like that")
+    if not options.backup:
+        backup_moves.check_not_moved(installation, key, known)
+    elif later := list(backup_moves.follow_markers(installation, key, known)):
+        warn(f"the cluster has left this backup for {later[-1].backup_url}, which may have later records")
+    return key
+
+
+def _find_fitting(installation: Installation, keys: list[ClusterKey]) -> ClusterKey:
+    problems = []
+    for key in {(each.backup, *each.backup_variables.items()): each for each in keys}.values():
+        try:
+            if (problem := find_secret_problem(installation, key)) is None:
+                return key
+        except SetupError as error:
+            problem = str(error)
+        problems.append(problem)
+    raise SetupError(problems[0])
+
+
+def replace_outdated_key(installation: Installation, key: ClusterKey, own: ClusterKey | None) -> ClusterKey:
     with open_backup(installation, key) as store:
         chain = Chain(store)
         latest = chain.latest()
         is_own = latest is not None and latest.cluster_id == key.cluster_id
         serial = find_key_serial(read_image(chain, latest)) if latest is not None and is_own else key.serial
-    chosen = choose_restored_key(key, installation.read_key() or key, serial, create_next_key(key))
+    chosen = choose_restored_key(key, own or key, serial, create_next_key(key))
     if chosen != key:
         warn(
             "`barnabas replace-key` has replaced this key. If you have the newer one, restore with that instead. "
@@ -58,7 +105,10 @@ def choose_point(
         chain = Chain(store)
         latest = chain.latest()
         if latest is None:
-            raise SetupError(f"there is no backup at {key.backup_url}. If it has moved, add --backup URL")
+            raise SetupError(
+                f"there is no backup at {key.backup_url}. If it has moved, add --backup URL. If the cluster was lost "
+                "before its first point there, give the previous key, and the previous URL as --backup"
+            )
         find = find_point if has_begun else find_restorable_point
         return chain.point(find(chain, latest, options.point, options.at.ms)).header
 
@@ -75,7 +125,7 @@ def plan_restore(setup: NodeSetup, point: PointHeader, options: argparse.Namespa
     if not point.is_complete:
         details.append("it is incomplete: some partitions are older, so transactions may be partly missing")
     setup.plan_new_data(f"Restore the backup at {setup.key.backup_url}", lambda: _restore(setup, words), details)
-    setup.plan.question = (
+    setup.plan.ask(
         "Old machines that start again would accept the same clients, and the restored cluster would lack those "
         "records. Are all old machines off, and will they stay off until their data is erased?"
     )

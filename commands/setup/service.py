@@ -9,7 +9,7 @@ from broker.metadata.history_choice import HistoryChoice, read_choice
 from client.addresses import Address
 from commands.setup.host_checks import open_installation
 from commands.setup.installation import Installation
-from commands.setup.node_options import choose_key
+from commands.setup.log_directories import check_can_start
 from commands.setup.node_settings import CONTROLLER, load_config, read_spec
 from commands.setup.node_setup import NodeSetup
 from commands.setup.plan import Plan, SetupError, say
@@ -37,7 +37,8 @@ def run(options: argparse.Namespace) -> None:
     if options.action != "start":
         plan.add("Stop the node", services.node.stop)
     if options.action != "stop":
-        setup = NodeSetup(plan, installation, read_spec(installation), choose_key(installation, None))
+        setup = NodeSetup(plan, installation, read_spec(installation), installation.read_key_in_use())
+        check_can_start(installation, setup.node)
         setup.plan_host()
         choice = _read_pending_choice(installation)
 

@@ -107,13 +107,18 @@ def check_same_node(old: NodeSpec, new: NodeSpec) -> None:
         )
 
 
-def check_no_survivor(installation: Installation, state: HostState, data: Path, *, has_data: bool) -> None:
+def check_no_survivor(installation: Installation, state: HostState, formatted: Sequence[Path]) -> None:
     """A restore replaces no data but its own."""
-    if has_data and state is not HostState.RESTORING:
+    if formatted and state is not HostState.RESTORING:
         raise SetupError(
-            f"{data} has a node's data, which may be newer than the backup. To restore anyway, stop the node "
-            f"(`{installation.format_command('service', 'stop')}`), and move that folder away"
+            f"a node's data is in {', '.join(map(str, formatted))}, and may be newer than the backup. To restore "
+            f"anyway, {advise_moving_away(installation, formatted)}"
         )
+
+
+def advise_moving_away(installation: Installation, folders: Sequence[Path]) -> str:
+    stop = installation.format_command("service", "stop")
+    return f"stop the node (`{stop}`), and move {'that folder' if len(folders) == 1 else 'those folders'} away"
 
 
 def check_cluster_is_lost(responding: Sequence[str]) -> None:

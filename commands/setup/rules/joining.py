@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from pathlib import Path
 
 from client.topics import Topic
 from commands.setup.installation import Installation
@@ -13,6 +14,7 @@ from commands.setup.node_settings import (
     is_loopback,
 )
 from commands.setup.plan import SetupError
+from commands.setup.rules.host import advise_moving_away
 from common.machines import find_machines
 from config.restore_keys import GENERATION
 from storage.checkpoints import MetaProperties
@@ -45,14 +47,28 @@ def check_id(node: NodeSpec, cluster: Membership, *, is_running: bool, has_data:
         raise SetupError(f"node {node.id} is the only voter, so no other can rebuild it: use `barnabas init --restore`")
 
 
-def check_same_history(installation: Installation, node: NodeSpec, cluster: Membership, generation: str | None) -> None:
+def check_same_history(
+    installation: Installation, folders: Sequence[Path], cluster: Membership, generation: str | None
+) -> None:
     """A restore keeps the cluster's id, but nodes from before it can never join. `generation` names the last restore in
     the node's metadata; it is None if the node has no metadata yet."""
     generations = {each.settings.get(GENERATION, "") for each in cluster.serving}
     if generation is not None and generations - {"", generation}:
         raise SetupError(
-            f"{node.data} is from before the cluster was restored, and must not run again. Stop the node "
-            f"(`{installation.format_command('service', 'stop')}`), move that folder away, and run this again"
+            f"the data in {', '.join(map(str, folders))} is from before the cluster was restored, and must not run "
+            f"again: {advise_moving_away(installation, folders)}. Then run this again"
+        )
+
+
+def check_remaining_disks(
+    installation: Installation, node_id: int, folders: Sequence[Path], cluster: Membership
+) -> None:
+    """`folders` have partitions, and the node has lost the metadata that would name their history. The cluster has
+    forgotten the node if it has been restored since."""
+    if folders and node_id not in cluster.members:
+        raise SetupError(
+            f"the cluster has no node {node_id}, so the partitions in {', '.join(map(str, folders))} are from before "
+            f"its restore or the node's removal: {advise_moving_away(installation, folders)}. Then run this again"
         )
 
 

@@ -1,13 +1,14 @@
-"""Decides which cluster key a host takes. A key that was replaced may have leaked, so it never returns."""
+"""Decides which cluster key a host takes. A key that was replaced may have leaked, so it returns only if
+the owner restores a backup that knows no later one."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from msgspec.structs import replace
 
-from commands.setup.cluster_key import ClusterKey
+from commands.setup.cluster_key import CA, ClusterKey
 from commands.setup.installation import Installation
 from commands.setup.plan import SetupError
 from commands.setup.rules.host import HostState
@@ -23,14 +24,36 @@ def check_same_cluster(installation: Installation, key: ClusterKey, own_id: str 
         )
 
 
+def is_replaced_by(key: ClusterKey, other: ClusterKey) -> bool:
+    """A restore of an earlier backup can bring back a lower serial, or repeat one. Its revision is always newer."""
+    if key.revision_of(CA) and other.revision_of(CA) and key.ca_certificate != other.ca_certificate:
+        return key.revision_of(CA) < other.revision_of(CA)
+    return key.serial < other.serial
+
+
+def merge_keys(base: ClusterKey, others: Sequence[ClusterKey]) -> ClusterKey:
+    """Returns `base` with the newest value of each receiver, and the newest revision of its CA."""
+    for other in others:
+        newer = {
+            name: value
+            for name, value in other.watch_variables.items()
+            if name not in base.watch_variables or other.revision_of(name) > base.revision_of(name)
+        }
+        revisions = {name: other.revision_of(name) for name in newer}
+        if other.ca_certificate == base.ca_certificate:
+            revisions[CA] = max(base.revision_of(CA), other.revision_of(CA))
+        base = replace(base, watch_variables=base.watch_variables | newer).with_revisions(revisions)
+    return base
+
+
 def check_not_outdated(installation: Installation, file: Path, key: ClusterKey, own: ClusterKey | None) -> None:
-    if own is not None and key.serial < own.serial:
-        raise SetupError(f"{file} has been replaced by a newer key, {installation.key}: leave out --key")
+    if own is not None and is_replaced_by(key, own):
+        raise SetupError(f"{file} has been replaced by a newer key in {installation.folder}: leave out --key")
 
 
-def check_is_new(file: Path, key: ClusterKey, *, is_own_file: bool) -> None:
-    """A copy of the host's present key passes, so that an interrupted `replace-key --key` can be repeated."""
-    if key.serial == 1 or is_own_file:
+def check_is_new(file: Path, key: ClusterKey) -> None:
+    """The host's present key passes, so that an interrupted `replace-key --key` can be repeated."""
+    if key.serial == 1:
         raise SetupError(f"{file} is not a new key: copy it from the machine where `replace-key` ran first")
 
 

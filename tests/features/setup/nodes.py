@@ -18,9 +18,9 @@ DEADLINE_S = 300
 class FolderNode:
     """Commands run in the parent of its folder."""
 
-    def __init__(self, folder):
+    def __init__(self, folder, port=None):
         self.folder = folder
-        self.port = free_range(6)[0]
+        self.port = port or free_range(6)[0]
         self.key = folder / "cluster.key"
         self.file = folder / "server.properties"
         self.place = ("127.0.0.1", f"--port={self.port}")

@@ -40,9 +40,13 @@ def test_the_saved_key_alone_restores_what_the_store_does_not_show(nodes, tmp_pa
         secret = read_key(old.key).backup_secret
         assert "It is encrypted" in said and secret not in said + (old.folder / "node.log").read_text()
         assert sorted(name for name, data in old.read_files().items() if secret.encode() in data) == [
+            ".applied.key",
             "cluster.key",
             "node.env",
         ]
+        described = old.run("config", "get", "broker", 1, "--all").stdout
+        assert read_key(old.key).secret_id in described and secret not in described
+        assert "does not know" not in old.run("doctor", code=None).stdout
         old.run("produce", "payroll", "salary of Ada")
         old.run("service", "stop")
         shutil.rmtree(old.folder)
@@ -74,7 +78,7 @@ def test_encryption_is_turned_on_kept_and_renewed(nodes, tmp_path):
     assert "secret is missing" in third.refuse("join", 3, *third.place, "--key", plain_key)
     before = first.read_files()
     assert "It is encrypted" in first.init() and "again NOW" not in first.run(*turn_on).stdout
-    assert {**first.read_files(), "cluster.key": b""} == {**before, "cluster.key": b""}
+    assert first.read_files() == before
     assert [first.rows("backup", "status", url)[0]["encrypted"] for url in (plain, encrypted)] == [False, True]
     assert find_readable(open_store(parse_url(plain)), TEXTS) == TEXTS
 

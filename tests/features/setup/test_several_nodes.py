@@ -160,7 +160,11 @@ def test_recovery_continues_after_an_interruption_at_each_step(nodes, tmp_path):
     run_with_interruptions(node, "replace-key", "-y")
     assert node.read_values("shop.orders", "--command-config", "new-clients/shop/java.properties") == ["one"]
     node.run("schema", "list")
-    assert not [name for name in os.listdir(node.folder) if name.startswith(".") and not name.endswith(".lock")]
+    assert not [
+        name
+        for name in os.listdir(node.folder)
+        if name.startswith(".") and not name.endswith((".lock", ".applied.key"))
+    ]
 
 
 @pytest.mark.extended

@@ -6,17 +6,17 @@ from argparse import Namespace
 import pytest
 from msgspec.structs import replace
 
-from commands.setup.backup_encryption import apply_option, choose_restored_secret
-from commands.setup.cluster_key import create_key, create_next_key, keep_newer_settings, read_key
+from commands.setup.backup_encryption import apply_option
+from commands.setup.cluster_key import BACKUP, create_key, create_next_key, read_key
 from commands.setup.installation import Installation
 from commands.setup.plan import SetupError
 from commands.setup.rules.keys import check_all_can_encrypt
-from config.backup_secret import SECRET_KEY, SECRET_VARIABLE
+from config.backup_secret import SECRET_KEY
 from restore.store_access import open_retrying_backup
 from storage.backup.encoding import encode_backup_id
 from storage.backup.points import BACKUP_ID
 from storage.remote.location import parse_url
-from tests.support.encrypted_backups import OTHER_SECRET_TEXT, SECRET, SECRET_TEXT
+from tests.support.encrypted_backups import SECRET, SECRET_TEXT
 
 PLAIN = replace(create_key("MkU3OEVBNTcwNTJENDM2Qg"), brokers=("127.0.0.1:1",))
 ENCRYPTED = replace(PLAIN, backup_url="file:///new", backup_secret=SECRET_TEXT)
@@ -39,11 +39,8 @@ def test_only_a_key_with_a_secret_has_the_new_format(tmp_path):
         read_key(saved(tmp_path, {"format": 3}))
 
 
-def test_neither_a_new_ca_nor_a_key_with_more_revisions_drops_the_secret():
+def test_a_new_ca_keeps_the_secret():
     assert create_next_key(ENCRYPTED).backup_secret == SECRET_TEXT
-    other = replace(PLAIN, backup_url="file:///old", watch_variables={"A": "b"}, settings_revision=5)
-    for merged in (keep_newer_settings(ENCRYPTED, other), keep_newer_settings(other, ENCRYPTED)):
-        assert merged == replace(ENCRYPTED, watch_variables={"A": "b"}, settings_revision=5)
 
 
 def test_all_nodes_must_show_that_they_can_encrypt():
@@ -77,7 +74,7 @@ def test_a_new_secret_needs_an_empty_url(installation, urls):
         with pytest.raises(SetupError, match="needs an empty URL"):
             apply_option(installation, replace(PLAIN, backup_url=urls[name]), None, OPTION)
     first, second = (apply_option(installation, replace(PLAIN, backup_url=urls["empty"]), None, OPTION) for _ in "12")
-    assert first.secret and first.secret != second.secret and first.settings_revision == 1
+    assert first.secret and first.secret != second.secret and first.revision_of(BACKUP) > 0
 
 
 def test_only_the_option_with_a_new_and_empty_url_replaces_a_secret(installation, urls):
@@ -87,19 +84,3 @@ def test_only_the_option_with_a_new_and_empty_url_replaces_a_secret(installation
     assert apply_option(installation, key, "file:///old", Namespace(encrypt_backup=True, restore=True)) == key
     assert apply_option(installation, copied, "file:///old", OPTION) == copied
     assert apply_option(installation, key, "file:///old", OPTION).backup_secret not in (None, SECRET_TEXT)
-
-
-def test_an_interrupted_command_keeps_the_secret_that_the_node_may_have_used(installation, urls):
-    installation.node_variables.write_text(f"{SECRET_VARIABLE}={SECRET_TEXT}\n")
-    for before in (None, OTHER_SECRET_TEXT):
-        key = replace(PLAIN, backup_url=urls["encrypted"], backup_secret=before)
-        assert apply_option(installation, key, "file:///old", OPTION).backup_secret == SECRET_TEXT
-
-
-def test_an_earlier_backup_is_restored_only_with_its_own_key(installation, urls, tmp_path, capsys):
-    options = Namespace(key=saved(tmp_path, json.loads(PLAIN.encode())), backup="given")
-    present, earlier = (replace(ENCRYPTED, backup_url=urls[name]) for name in ("encrypted", "plain"))
-    assert choose_restored_secret(installation, present, options) == present
-    assert choose_restored_secret(installation, earlier, Namespace(key=None, backup="given")) == earlier
-    assert choose_restored_secret(installation, earlier, options).backup_secret is None
-    assert "is not encrypted" in capsys.readouterr().err

@@ -8,6 +8,7 @@ from commands.setup.cluster_key import create_key
 from commands.setup.default_changes import DefaultChange
 from commands.setup.file_changes import read_settings
 from commands.setup.installation import Installation
+from commands.setup.node_options import read_given_settings
 from commands.setup.node_settings import NodeSpec, Ports, build_server_settings
 from commands.setup.node_setup import NodeSetup
 from commands.setup.plan import Plan, SetupError
@@ -48,7 +49,7 @@ def generate(tmp_path):
             installation.server_settings.write_text(as_properties(edit(file)))
         (tmp_path / "given").write_text(as_properties(given or {}), "utf-8-sig")
         setup = NodeSetup(Plan(), installation, node, KEY)
-        planner = SettingsPlanner(setup, None if given is None else tmp_path / "given")
+        planner = SettingsPlanner(setup, None if given is None else read_given_settings(tmp_path / "given"))
         reported = {number: report_settings(edit(each), {}) for number, each in zip((1, 2, 4), others, strict=False)}
         (planner.plan_rejoin if is_rejoin else planner.plan_new_member)(reported)
         setup.plan_files(None)
@@ -226,20 +227,6 @@ def test_plain_restore_overrides_only_what_the_user_has_not_chosen():
     assert find_lacking_settings({"log.retention.minutes": "1"} | FIVE | SECRET, original) == (safer, {}, [])
     assert find_lacking_settings(FOREVER, {1: AN_HOUR}) == ({}, {}, [])
     assert find_lacking_settings(AN_HOUR, {}) == ({}, {}, [])
-
-
-def test_a_file_with_a_backup_secret_never_leads_to_a_plain_backup(tmp_path):
-    node = NodeSpec(1, "localhost", "127.0.0.1", Ports(), tmp_path / "data", 1)
-    (tmp_path / "given").write_text(f"node.id=1\nbarnabas.backup.secret={'ab' * 32}\n")
-
-    def plan(**fields):
-        key = replace(KEY, **fields)
-        SettingsPlanner(NodeSetup(Plan(), Installation(str(tmp_path)), node, key), tmp_path / "given")
-
-    for url in (None, "file:///backup"):  # A later command may add the backup.
-        with pytest.raises(SetupError, match=r"would NOT be encrypted.*--encrypt-backup"):
-            plan(backup_url=url)
-    plan(backup_url="file:///backup", backup_secret="cd" * 32)
 
 
 @pytest.mark.parametrize("name", ["metadata.log.dir", "log.dir", "log.dirs", "cordoned.log.dirs", "broker.id"])

@@ -126,9 +126,9 @@ def test_options_do_not_abandon_a_node(change):
 
 @pytest.mark.parametrize("state", HostState)
 def test_restore_replaces_only_its_own_data(state):
-    host.check_no_survivor(HERE, state, DATA, has_data=False)
+    host.check_no_survivor(HERE, state, [])
     with expect(None if state is HostState.RESTORING else "may be newer than the backup"):
-        host.check_no_survivor(HERE, state, DATA, has_data=True)
+        host.check_no_survivor(HERE, state, [DATA])
 
 
 def test_restore_needs_all_nodes_to_be_silent():
@@ -203,7 +203,14 @@ def test_id_of_a_joining_node(joiner, members, runs_here, refusal):
 )
 def test_node_from_before_a_restore(own, of_cluster, is_refused):
     with expect("before the cluster was restored" if is_refused else None):
-        joining.check_same_history(HERE, node(2), cluster(1, settings={1: {GENERATION: of_cluster}}), own)
+        joining.check_same_history(HERE, [DATA], cluster(1, settings={1: {GENERATION: of_cluster}}), own)
+
+
+def test_only_a_known_node_keeps_partitions_without_its_metadata():
+    joining.check_remaining_disks(HERE, 2, [DATA], cluster(1, 2))
+    joining.check_remaining_disks(HERE, 2, [], cluster(1))
+    with expect("from before its restore"):
+        joining.check_remaining_disks(HERE, 2, [DATA], cluster(1))
 
 
 def test_node_needs_settings_from_the_cluster_or_its_file():
@@ -360,11 +367,26 @@ def test_outdated_key(own, refusal):
 
 
 @pytest.mark.parametrize(
-    ("serial", "is_own", "refusal"), [(2, False, None), (1, False, "not a new"), (2, True, "not a new")]
+    ("serial", "revision", "other_revision", "other_ca", "is_replaced"),
+    [
+        (1, 5, 6, b"other", True),
+        (2, 5, 6, b"other", True),
+        (1, 6, 5, b"other", False),
+        (1, 5, 5, b"other", False),
+        (1, 5, 0, b"other", True),
+        (3, 0, 5, b"other", False),
+        (2, 5, 6, b"saved", False),
+    ],
 )
-def test_replacing_key_must_be_new(serial, is_own, refusal):
+def test_a_restored_key_is_newer_whatever_its_serial(serial, revision, other_revision, other_ca, is_replaced):
+    other = replace(KEY, serial=2, ca_certificate=other_ca, revisions={"ca": other_revision})
+    assert keys.is_replaced_by(replace(KEY, serial=serial, revisions={"ca": revision}), other) == is_replaced
+
+
+@pytest.mark.parametrize(("serial", "refusal"), [(2, None), (1, "not a new")])
+def test_replacing_key_must_be_new(serial, refusal):
     with expect(refusal):
-        keys.check_is_new(Path("saved"), replace(KEY, serial=serial), is_own_file=is_own)
+        keys.check_is_new(Path("saved"), replace(KEY, serial=serial))
 
 
 @pytest.mark.parametrize("state", HostState)

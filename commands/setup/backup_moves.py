@@ -1,0 +1,102 @@
+"""The marker in a store that the backup has left. Without it, an older key would restore outdated records.
+
+The store to which the cluster writes has no marker. Only the setup commands change markers, so a fork or a read-only
+restore never marks its source.
+
+A marker holds the new URL, and is encrypted like its store. A restore of an earlier backup may lack the secret of the
+later one. Its marker is then plain, and has the cluster's id in a second line, because the store may be another's now.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from typing import Final
+
+from msgspec.structs import replace
+
+from commands.setup.backup_store import find_secret_problem, is_empty, open_backup, open_raw_store
+from commands.setup.cluster_key import ClusterKey
+from commands.setup.installation import Installation
+from commands.setup.plan import SetupError
+from commands.setup.rules.backups import StoreState
+from commands.terminal.rows import warn
+from protocol.extensions.files import BACKUP_MOVED
+from storage.backup.chain import Chain
+from storage.backup.envelope import read_secret_id
+from storage.remote.errors import ObjectNotFoundError
+
+MOVES_MAX: Final = 16
+"""How many markers in a row are followed."""
+
+
+def read_marker(installation: Installation, key: ClusterKey) -> str | None:
+    """Returns the URL to which the key's backup has moved. Raises SetupError."""
+    with open_raw_store(installation, key) as store:
+        try:
+            data = store.get(BACKUP_MOVED)
+        except ObjectNotFoundError:
+            return None
+    if read_secret_id(data):
+        with open_backup(installation, key) as store:
+            data = store.get(BACKUP_MOVED)
+    url, _, cluster_id = data.decode(errors="replace").partition("\n")
+    return url if cluster_id in ("", key.cluster_id) else None
+
+
+def read_store_state(installation: Installation, key: ClusterKey, known: Sequence[ClusterKey]) -> StoreState:
+    try:
+        if find_secret_problem(installation, key):
+            return StoreState(has_other_secret=True)
+    except SetupError:
+        return StoreState()
+    return StoreState(later_urls=[each.backup_url for each in follow_markers(installation, key, known)])
+
+
+def follow_markers(installation: Installation, key: ClusterKey, known: Sequence[ClusterKey]) -> Iterator[ClusterKey]:
+    """Yields a key for each later backup, as far as the known keys can read the markers."""
+    seen = {key.backup_url}
+    with suppress(SetupError):
+        while len(seen) <= MOVES_MAX and (url := read_marker(installation, key)) and url not in seen:
+            seen.add(url)
+            key = next((each for each in known if each.backup_url == url), replace(key, backup_url=url))
+            yield key
+
+
+def check_not_moved(installation: Installation, key: ClusterKey, known: Sequence[ClusterKey]) -> None:
+    if url := read_marker(installation, key):
+        urls = [url, *(each.backup_url for each in follow_markers(installation, key, known))]
+        raise SetupError(
+            f"the backup has moved to {urls[-1]} since this key was saved. Use a newer key, or name the backup to "
+            f"restore with --backup URL. This key's own, which lacks any later records, is at {key.backup_url}"
+        )
+
+
+def list_left_backups(installation: Installation, key: ClusterKey, known: Sequence[ClusterKey]) -> list[ClusterKey]:
+    """Returns the other backups that the known keys name, or that markers lead to."""
+    named = {each.backup_url: each for each in (*known, key) if each.backup_url}
+    later = {each.backup_url: each for start in named.values() for each in follow_markers(installation, start, known)}
+    return [each for url, each in (later | named).items() if url != key.backup_url]
+
+
+def record_move(installation: Installation, key: ClusterKey, left: Sequence[ClusterKey]) -> None:
+    """Makes the key's backup the only one without a marker."""
+    for old in left:
+        try:
+            _write_marker(installation, old, str(key.backup_url))
+        except SetupError as error:  # Its failure may be the reason for the move.
+            warn(f"older copies of the key would restore the outdated backup, which cannot be marked as such: {error}")
+    with open_raw_store(installation, key) as store:  # Last, because two URLs may name one store.
+        store.delete([BACKUP_MOVED])
+
+
+def _write_marker(installation: Installation, old: ClusterKey, url: str) -> None:
+    text = url.encode(errors="backslashreplace")
+    if is_empty(installation, old) or find_secret_problem(installation, old):
+        with open_raw_store(installation, old) as store:
+            store.put(BACKUP_MOVED, [text, b"\n", old.cluster_id.encode()])
+        return
+    with open_backup(installation, old) as store:
+        latest = Chain(store).latest()
+        if latest is None or latest.cluster_id == old.cluster_id:
+            store.put(BACKUP_MOVED, [text])

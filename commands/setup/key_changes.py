@@ -1,0 +1,100 @@
+"""The effects of a changed cluster key on a host: its key files, its variables, and the request to save the key."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final
+
+from commands.setup.cluster_key import SETTINGS, ClusterKey, describe_changes
+from commands.setup.file_changes import FileChange, read_settings
+from commands.setup.installation import PRIVATE, Installation
+from config.backup_secret import SECRET_VARIABLE
+
+PASS_ON: Final = "copy the key to each, and repeat its `barnabas join`"
+
+
+def plan_key_file(file: Path, key: ClusterKey, present: ClusterKey | None) -> list[FileChange]:
+    if present is None:
+        change = "new"
+    elif fields := describe_changes(present, key):
+        change = f"set {', '.join(each for each in fields if 'revision' not in each) or 'revisions'}"
+    elif file.stat().st_mode & 0o077:
+        change = "hide it from other users"
+    else:
+        return []
+    return [FileChange(file, key.encode(), PRIVATE, [f"cluster.key: {change}"])]
+
+
+def plan_key_files(
+    installation: Installation, key: ClusterKey, installed: ClusterKey | None
+) -> tuple[list[FileChange], list[FileChange]]:
+    """Returns the changes before and after the generated files. Between them, the applied key shows a repeated command
+    what still has to change."""
+
+    def record(content: ClusterKey) -> list[FileChange]:
+        return [FileChange(installation.applied_key, content.encode(), PRIVATE, [])]
+
+    applied = installation.read_applied_key()
+    first = plan_key_file(installation.key, key, installation.read_key())
+    if first and installed is not None and applied is None:
+        first = record(installed) + first
+    return first, [] if applied == key else record(key)
+
+
+def choose_node_variables(
+    installation: Installation, key: ClusterKey, before: Sequence[ClusterKey]
+) -> dict[str, str | None]:
+    """Returns the values of node.env that apply whatever it has now. `before` are the host's keys until now.
+
+    An edit of the secret must not last, because the saved key could not restore that backup. An edit of the credentials
+    lasts until the backup changes. A value from any of the host's keys is no edit.
+    """
+    present = read_settings(installation.node_variables)
+    names = {name for each in before for name, value in each.node_variables.items() if present.get(name) == value}
+    if key.backup_secret is not None:
+        names.add(SECRET_VARIABLE)
+    if before and before[0].backup != key.backup:
+        names.update(key.node_variables)
+    return {name: key.node_variables.get(name) for name in sorted(names)}
+
+
+def find_unapplied_variables(installation: Installation, old: ClusterKey, key: ClusterKey) -> list[str]:
+    """Returns warnings for a host without an applied key, on which an edit looks like an overwritten key."""
+    files = [(installation.watch_variables, old.watch_variables, key.watch_variables)]
+    if old.backup == key.backup:
+        files.append((installation.node_variables, old.backup_variables, key.backup_variables))
+    return [
+        f"{file} does not have the key's {name}, and stays so. Unless that is your edit, repeat the option that has "
+        "set it, with `barnabas init` on this machine"
+        for file, before, after in files
+        for name, value in after.items()
+        if file.exists() and before.get(name) == value != read_settings(file).get(name)
+    ]
+
+
+def build_notice(
+    installation: Installation, key: ClusterKey, before: Sequence[ClusterKey], *, is_required: bool
+) -> list[str]:
+    """`before` are the host's keys until now, beginning with the applied one. Returns no lines without a change."""
+    changed = {name for each in before for name in describe_changes(each, key)}
+    has_new_settings = not changed.isdisjoint(SETTINGS)
+    if not (is_required or has_new_settings or "ca_certificate" in changed):
+        return []
+    old = before[0] if before else key
+    is_secret_new = key.backup_secret not in (None, old.backup_secret)
+    reason = "earlier copies cannot restore this backup" if is_secret_new else "it has changed"
+    lines = [f"Save {installation.key} again NOW: {reason}."]
+    if key.backup_url:
+        lines.append("Keep the previous copy too, at least until `barnabas backup status` says ok.")
+    if has_new_settings and old.ca_certificate == key.ca_certificate:
+        lines.append(f"If other nodes lack this change, {PASS_ON}.")
+    if is_secret_new and old.backup_url not in (None, key.backup_url):
+        readers = "all who can read its store" if old.backup_secret is None else "the previous key"
+        lines += [
+            f"The old backup at {old.backup_url} stays readable for {readers}.",
+            "Delete it once the new one is ok, and you no longer need its points.",
+        ]
+    if old.backup_secret and not key.backup_secret:
+        lines.append(f"The backup at {key.backup_url} is NOT encrypted, unlike this machine's previous one.")
+    return lines

@@ -1,0 +1,85 @@
+"""Looks at all of a node's log directories. An empty one may be a volume that is not mounted."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+from broker.node.formatting import METADATA_DIRECTORY
+from commands.setup.host_checks import check_empty, read_identity
+from commands.setup.installation import Installation
+from commands.setup.node_settings import NodeSpec, load_config
+from commands.setup.plan import Plan, SetupError
+from commands.setup.rules.joining import check_own_data
+from common.process_layout import find_own_folder
+from storage.directory_names import parse_name
+
+
+class LogDirectories(NamedTuple):
+    formatted: list[Path]
+    unformatted: list[Path]
+
+
+def list_directories(installation: Installation, node: NodeSpec) -> list[Path]:
+    """The first has the metadata. `node` may give that one another place than the host's file does."""
+    if not installation.is_set_up:
+        return [node.data]
+    config = load_config(installation)
+    others = [installation.folder / each for each in config.log_dirs if each != config.metadata_log_dir]
+    return list(dict.fromkeys([node.data, *others]))
+
+
+def read_directories(installation: Installation, node: NodeSpec) -> LogDirectories:
+    """Leaves out a further disk that fails or is damaged: the node starts without it, and reports it."""
+    found = LogDirectories([], [])
+    for each in list_directories(installation, node):
+        with suppress(*([] if each == node.data else [OSError, SetupError])):
+            is_formatted = read_identity(_find_own(each, node)) is not None
+            (found.formatted if is_formatted else found.unformatted).append(each)
+    return found
+
+
+def _find_own(directory: Path, node: NodeSpec) -> Path:
+    return Path(find_own_folder(str(directory), node.id))
+
+
+def check_directories(installation: Installation, node: NodeSpec, cluster_id: str) -> LogDirectories:
+    """Raises SetupError unless each directory is this node's, or can be formatted."""
+    found = read_directories(installation, node)
+    for each in found.formatted:
+        own = _find_own(each, node)
+        if (identity := read_identity(own)) is not None:
+            check_own_data(node._replace(data=each), identity, cluster_id)
+        if node.data in found.unformatted and (own / METADATA_DIRECTORY).is_dir():
+            raise SetupError(f"{each} has the node's metadata, so it must stay the first of log.dirs")
+        if found.unformatted and own != each:
+            raise SetupError(
+                f"{found.unformatted[0]} is not formatted, and the node runs with --processes. Mount its disk. If that "
+                "is new, run `barnabas format --ignore-formatted` with the same --processes, as the node's user"
+            )
+    for each in found.unformatted:
+        check_empty(each)
+    return found
+
+
+def has_partitions(directory: Path) -> bool:
+    return any(parse_name(each.name) is not None for each in directory.iterdir())
+
+
+def ask_about_empty(plan: Plan, directories: LogDirectories) -> None:
+    """A node's only directory needs no question: its loss is the reason for the command."""
+    if directories.unformatted and len(directories.formatted) + len(directories.unformatted) > 1:
+        plan.ask(
+            f"There is no data in {', '.join(map(str, directories.unformatted))}. If a disk is not mounted, answer no, "
+            "and mount it: the records of a lost disk return only from other nodes or the backup. Format it as new?"
+        )
+
+
+def check_can_start(installation: Installation, node: NodeSpec) -> None:
+    """For the commands that restart a node without formatting. The node itself explains a lost first directory."""
+    if unformatted := [each for each in read_directories(installation, node).unformatted if each != node.data]:
+        raise SetupError(
+            f"the node would not start, because {', '.join(map(str, unformatted))} of log.dirs is not formatted. If "
+            f"its disk is not mounted, mount it. For a new disk, run `{installation.format_command('init', node.host)}`"
+        )

@@ -1,0 +1,76 @@
+"""Decides which backup is the current one, if the keys and files of a host name several.
+
+A backup is a URL with its secret, and the two are never taken from different keys. The running nodes decide first, then
+the markers in the stores, and only then the revisions, which depend on the hosts' clocks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from commands.setup.cluster_key import BACKUP, CREDENTIALS, ClusterKey
+from commands.setup.plan import SetupError
+from protocol.extensions.broker_backup import SECRET_ID_KEY
+
+URL_KEY: Final = "barnabas.backup.url"
+
+
+class StoreState(NamedTuple):
+    """A store that cannot be read has the defaults, because an outage is no evidence."""
+
+    has_other_secret: bool = False
+    later_urls: Sequence[str | None] = ()
+    """Where its marker leads, directly or through those of other stores."""
+
+
+class ReportedBackup(NamedTuple):
+    """The backup of a running node."""
+
+    url: str | None
+    secret_id: str | None
+    """Empty without encryption. None if the node does not report it, as up to release 0.6.0."""
+
+    def matches(self, key: ClusterKey) -> bool:
+        return self.url == key.backup_url and self.secret_id in (None, key.secret_id)
+
+
+def read_reported(settings: Mapping[str, str]) -> ReportedBackup:
+    return ReportedBackup(settings.get(URL_KEY) or None, settings.get(SECRET_ID_KEY))
+
+
+def select_running(keys: Sequence[ClusterKey], running: Sequence[ReportedBackup]) -> list[ClusterKey]:
+    """Returns the keys whose backup some node has. The nodes differ while a change goes from one to the next."""
+    if matching := [key for key in keys if any(each.matches(key) for each in running)]:
+        return matching
+    newest = max(keys, key=lambda key: key.revision_of(BACKUP))
+    backup = next((each for each in running if each.url), running[0])
+    moved = replace(newest, backup_url=backup.url)
+    if not backup.matches(moved):
+        cause = "whose secret is missing from this key" if backup.secret_id else "without this key's encryption"
+    elif backup.url and not backup.url.lower().startswith("file:"):  # A bucket may need other credentials.
+        cause = "and this key is older"
+    else:
+        return [moved]
+    raise SetupError(f"the cluster backs up to {backup.url}, {cause}: copy the key from a running node, and add --key")
+
+
+def choose_backup(keys: Sequence[ClusterKey], read_state: Callable[[ClusterKey], StoreState]) -> ClusterKey:
+    """Returns a key with the current backup and its newest credentials. In a tie, the first key wins."""
+    candidates = []
+    for backup in dict.fromkeys(each.backup for each in keys):
+        same = [each for each in keys if each.backup == backup]
+        key = max(same, key=lambda each: each.revision_of(CREDENTIALS))
+        candidates.append(key.with_revisions({BACKUP: max(each.revision_of(BACKUP) for each in same)}))
+    if len(candidates) == 1:
+        return candidates[0]
+
+    def rank(key: ClusterKey) -> tuple[bool, bool, int]:
+        # A missing marker proves nothing: the store may have been unreachable when the cluster left it.
+        state = read_state(key) if key.backup_url else StoreState()
+        is_superseded = any(each.backup_url in state.later_urls for each in candidates)
+        return not state.has_other_secret, not is_superseded, key.revision_of(BACKUP)
+
+    return max(candidates, key=rank)
