@@ -156,7 +156,8 @@ class ChoiceWorld(Scenario):
         if lost := sorted(each for each in self._named if (each, self._kept[each]) not in saved):
             self.violation(f"no stray log has the kept records at {lost}")
         self.counts["named offsets"] += len(self._named)
-        assert not cluster.list_differences()
+        # A broker that was down when the command ended drops its report with its next check.
+        await cluster.until(lambda: not cluster.list_differences(), 20)
 
     def _check_records(self, reader, found, offsets):
         wrong = [each for each in offsets if found.get(each) != self._kept[each]]
