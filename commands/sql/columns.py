@@ -87,6 +87,11 @@ class ColumnPlanner:
             lacking = self._counter.count_rows(f"not json_exists({FIELDS}, {quote(path.json_path, chr(39))})")
             self._warn(lacking, f"without {path}: NULL, because the default of a JSON Schema is not applied")
         kinds = _kinds_of(shape)
+        if shape.counts_from_zero:
+            self.warnings.append(
+                f"{path} is in a union or a recursive record, so a subscript counts from 0 and gives JSON. "
+                "list_extract(LIST, 1) gives the first element with its type"
+            )
         if shape.is_opaque:
             return self._plan_json(path)
         if len(kinds) < 2:

@@ -13,6 +13,8 @@ from typing import Final, NamedTuple
 from commands.sql.syntax import Node, calls, literal_of, operands
 from schemas.field_types import ELEMENT
 
+SUBSCRIPT: Final = "[n]"
+"""The step of `x[n]`, which counts from 0 in JSON and from 1 in a list."""
 _EXTRACTING: Final = re.compile(r"(struct|list|array)_extract|map_extract_value|unnest")
 _READING_JSON: Final = re.compile(
     r"->>?|from_json.*|json_(extract.*|transform.*|keys|type|value|exists|contains|array_length|structure|each|tree)"
@@ -29,7 +31,7 @@ class Access(NamedTuple):
     table: str
     """In lower case."""
     steps: tuple[str, ...]
-    """The column, then names as the query spells them. ELEMENT stands for a position, a computed key, or all parts."""
+    """The column, then names as the query spells them. SUBSCRIPT and ELEMENT stand for parts without a name."""
     is_json: bool = False
     """The query treats the value as JSON."""
     is_cast: bool = False
@@ -176,7 +178,7 @@ def _apply(node: Node, first: set[Access], others: list[Node]) -> set[Access]:
         steps = map("".join, _JSON_STEP.findall(step)) if step.startswith(("$", "/")) else [step] * bool(others)
         return _extend(first, *steps, is_json=True)
     if node["type"] in ("STRUCT_EXTRACT", "ARRAY_EXTRACT") or calls(node, _EXTRACTING):
-        return _extend(first, step, is_json=(text, step) == ("0", ELEMENT))  # Only JSON counts positions from 0.
+        return _extend(first, SUBSCRIPT if (node["type"], step) == ("ARRAY_EXTRACT", ELEMENT) else step)
     return first if calls(node, _PASSING_FIRST) else set()
 
 

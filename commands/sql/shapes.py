@@ -9,11 +9,13 @@ from __future__ import annotations
 import operator
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from enum import Enum, auto
 from functools import reduce
 from typing import Annotated, Any, Final
 
 import msgspec
 
+from commands.sql.lineage import SUBSCRIPT
 from commands.sql.resolution import Resolution
 from commands.sql.unions import has_containers
 from commands.sql.usage import Usage
@@ -52,6 +54,17 @@ _TEXT_TYPES: Final = {
 }
 
 
+class _Subscripts(Enum):
+    """How `x[n]` counts below a field. Nested unions and recursive records were JSON up to 0.6.0, so from 0."""
+
+    UNDECIDED = auto()
+    FROM_ZERO = auto()
+    FROM_ONE = auto()
+
+    def otherwise(self, choice: _Subscripts) -> _Subscripts:
+        return choice if self is _Subscripts.UNDECIDED else self
+
+
 @dataclass(slots=True)
 class Shape:
     has_booleans: bool = False
@@ -75,6 +88,8 @@ class Shape:
     """It has more fields than were kept."""
     is_opaque: bool = False
     """Its content is not inspected."""
+    counts_from_zero: bool = False
+    """It is an array that stays JSON, because the query has a subscript for it."""
     has_unused_default: bool = False
     """A JSON Schema has a default for it, which no reader applies."""
 
@@ -121,7 +136,9 @@ def add_value(shape: Shape, value: object, usage: Usage, depth: int = 0) -> None
                     add_value(inner, each, usage, depth + 1)
 
 
-def add_schema(shape: Shape, field_: Resolution, usage: Usage, depth: int = 0) -> bool:
+def add_schema(
+    shape: Shape, field_: Resolution, usage: Usage, depth: int = 0, subscripts: _Subscripts = _Subscripts.UNDECIDED
+) -> bool:
     """Returns whether the schema leaves types open, so that the values must be added too."""
     type_, kind = field_.type, field_.type.kind
     shape.has_unused_default |= field_.is_json and field_.reader.load_default is not None
@@ -129,7 +146,7 @@ def add_schema(shape: Shape, field_: Resolution, usage: Usage, depth: int = 0) -
     if shape.is_opaque:
         return False
     if (field_.layout or kind is Kind.UNION) and depth < DEPTH_MAX:
-        return _add_union(shape, field_, usage, depth)
+        return _add_union(shape, field_, usage, depth, subscripts)
     if kind is Kind.ANY or (not depth and kind is not Kind.RECORD) or _is_untyped_map(type_):
         shape.is_open = True
         return True
@@ -138,42 +155,53 @@ def add_schema(shape: Shape, field_: Resolution, usage: Usage, depth: int = 0) -
     if depth >= DEPTH_MAX or (is_recursive and (field_.usage.is_json or not field_.usage.next_steps)):
         shape.is_opaque = True
     elif kind is Kind.RECORD:
-        return _add_fields(shape, field_.members, usage, depth)
+        inner = subscripts.otherwise(_Subscripts.FROM_ZERO) if is_recursive else subscripts
+        return _add_fields(shape, field_.members, usage, depth, inner)
+    elif kind is Kind.ARRAY and subscripts is _Subscripts.FROM_ZERO and SUBSCRIPT in field_.usage.next_steps:
+        shape.is_opaque = shape.counts_from_zero = True
     elif kind is Kind.ARRAY:
         shape.element = shape.element or Shape()
-        return add_schema(shape.element, field_.members[ELEMENT], usage, depth + 1)
+        return add_schema(shape.element, field_.members[ELEMENT], usage, depth + 1, subscripts)
     elif kind is Kind.MAP:
         shape.entry = shape.entry or Shape()
-        return add_schema(shape.entry, field_.members[ELEMENT], usage, depth + 1)
+        return add_schema(shape.entry, field_.members[ELEMENT], usage, depth + 1, subscripts)
     else:
         _add_scalar(shape, type_)
     return False
 
 
-def _add_fields(shape: Shape, fields: dict[str, Resolution], usage: Usage, depth: int) -> bool:
+def _add_fields(shape: Shape, fields: dict[str, Resolution], usage: Usage, depth: int, subscripts: _Subscripts) -> bool:
     shape.fields = shape.fields or {}
     members = [(shape.get_field(name, usage, depth), each) for name, each in fields.items()]
-    is_open = [add_schema(inner, each, usage, depth + 1) for inner, each in members if inner]
+    is_open = [add_schema(inner, each, usage, depth + 1, subscripts) for inner, each in members if inner]
     return any(is_open)
 
 
-def _add_union(shape: Shape, union: Resolution, usage: Usage, depth: int) -> bool:
+def _add_union(shape: Shape, union: Resolution, usage: Usage, depth: int, subscripts: _Subscripts) -> bool:
     layout, is_open = union.layout, False
     shape.is_union = True
     shape.has_json_form |= layout is not None or not depth
     if not depth and union.type.kind is Kind.UNION and not usage.has_typed_unions:
         return True
+    in_records = subscripts
+    if union.type.kind is Kind.UNION and not depth:
+        in_records = _Subscripts.FROM_ONE
+    elif union.type.kind is Kind.UNION and not (union.is_json and usage.steps_into(union.path[-1])):
+        in_records = subscripts.otherwise(_Subscripts.FROM_ZERO)
     if layout and layout.is_struct:
         for branch, named in union.branches.values():
             fields = branch.members if branch.type.kind is Kind.RECORD else {}
             fields = {name: each for name, each in fields.items() if name not in layout.hidden_fields}
-            is_open |= _add_fields(shape, fields | named, usage, depth)
+            is_open |= _add_fields(shape, fields, usage, depth, in_records)
+            is_open |= _add_fields(shape, named, usage, depth, _Subscripts.FROM_ONE)
     elif layout and depth and (has_containers(union.type) or layout.branch_names):
         shape.is_opaque = True
     else:
         shape.is_open |= union.is_json and (union.usage.is_json or not union.usage.next_steps)
         for branch, _ in union.branches.values():
-            is_open |= add_schema(shape, branch, usage, depth)
+            is_open |= add_schema(
+                shape, branch, usage, depth, in_records if branch.type.kind is Kind.RECORD else subscripts
+            )
     return is_open
 
 

@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from commands.sql.lineage import SUBSCRIPT
 from commands.sql.usage import FieldUsage
 from schemas.avro.compatibility import PROMOTIONS
 from schemas.field_types import CONTAINERS, ELEMENT, FieldType, Kind
@@ -58,7 +59,7 @@ class UnionLayout:
         self._fields = {name for each in branches if each.kind is Kind.RECORD for name in each.members}
         self.branch_names = self.find_names(branches)
         """The names by which the query selects branches."""
-        may_name_elements = Kind.MAP in kinds or (Kind.ARRAY in kinds and ELEMENT in steps)
+        may_name_elements = Kind.MAP in kinds or (Kind.ARRAY in kinds and not steps.isdisjoint((ELEMENT, SUBSCRIPT)))
         names_fields = steps and Kind.RECORD in kinds and not may_name_elements
         self.is_struct = bool(self.branch_names or names_fields) and not usage.is_json
         self.hidden_fields = {

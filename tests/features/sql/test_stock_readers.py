@@ -72,7 +72,10 @@ def compare(sql, topic, language, versions, as_written, as_newest, leaves, simpl
 
 
 def sql_path(path):
-    return "t" + "".join({0: "[1]", "k": "['k']"}.get(step, f".{step}") for step in path)
+    text = "t"
+    for step in path:
+        text = {0: f"list_extract({text}, 1)", "k": f"{text}['k']"}.get(step, f"{text}.{step}")
+    return text
 
 
 def value_at(value, path):

@@ -61,7 +61,7 @@ def events(sql, filled):
 )
 def test_branches_have_defaults_aliases_and_logical_types(events, event, source):
     columns = "sum(@.total), count(@.unit), count_if(@.sold > '2026-03-02 12:00'), max(@.reason), sum(@.fee)"
-    found = events.rows(f"select {columns}, max(@.tags[1]) from {source}".replace("@", event))
+    found = events.rows(f"select {columns}, max(list_extract(@.tags, 1)) from {source}".replace("@", event))
     assert (found, events.errors) == ([[304, 3, 1, "rain", None, "a"]], "")
 
 
@@ -91,6 +91,49 @@ def test_a_branch_is_selected_by_its_name(events):
 )
 def test_queries_that_treat_a_union_as_json_keep_their_answers(events, query, expected):
     assert events.rows(query) == [[expected]]
+
+
+@pytest.mark.parametrize(
+    ("query", "expected"),
+    [
+        ("select e.tags[1] from in_field", "b"),
+        ("select e.tags[_offset + 1] from in_field", "b"),
+        ("select x[1] from (select _offset, e.tags x from in_field)", "b"),
+        ("select l[1].tags[1] from in_list", "b"),
+        ("select m['k'].tags[1] from in_map", "b"),
+        ("select u.e.tags[1] from in_union", "b"),
+        ("select tags[1] from in_root", "a"),
+        ("select e.Sold.tags[1] from in_field", "a"),
+    ],
+)
+def test_a_subscript_counts_as_in_0_6_0(events, query, expected):
+    assert events.rows(f"{query} order by _offset")[0] == [expected]
+    assert ("counts from 0" in events.errors) == (expected == "b")
+
+
+def test_a_subscript_counts_as_in_0_6_0_in_other_nested_values(sql):
+    tagged = {"tags": ["a", "b"]}
+    tree = record("Tree", tags=TAGS, kids={"type": "array", "items": "Tree"})
+    either = {
+        "oneOf": [
+            {"type": "integer"},
+            {"type": "object", "properties": {"tags": {"type": "array", "items": {"type": "string"}}}},
+        ]
+    }
+    events = [record("A", e=["int", record("B", tags=TAGS)]), *OTHERS]
+    for topic, language, schema, value, expected in (
+        (
+            "recursive",
+            "AVRO",
+            tree,
+            {**tagged, "kids": [{**tagged, "kids": []}]},
+            {"kids[1].tags[1]": "b", "tags[1]": "a"},
+        ),
+        ("json", "JSON", {"properties": {"e": either}}, {"e": tagged}, {"e['tags'][1]": "b", "e.tags[1]": "a"}),
+        ("root", "AVRO", events, {"e": tagged}, {"e.tags[1]": "a"}),
+    ):
+        sql.fill_with_schemas(f"subscript_{topic}", language, [(json.dumps(schema), [value])])
+        assert {each: sql.rows(f"select {each} from subscript_{topic}")[0][0] for each in expected} == expected
 
 
 def test_a_query_that_needs_a_time_as_text_runs_with_a_warning(events):
