@@ -74,8 +74,9 @@ class _Socket:
     def settimeout(self, timeout_s):
         self._timeout_s = timeout_s
 
-    def sendall(self, data):
-        self._wait(self._writer.write, data)
+    def send(self, data):
+        self._wait(self._writer.write, bytes(data))
+        return len(data)
 
     def recv(self, size):
         return self._wait(self._reader.read, size)
@@ -101,6 +102,8 @@ async def run_command(cluster, *words):
             patch("socket.socket.connect", side_effect=AssertionError("a real connection")),
             patch("client.connection.open_connection", lambda address, left: _Socket(thread, address, left())),
             patch("client.connection.Connection.was_closed_while_idle", lambda self: self._socket._reader.at_eof()),
+            patch("client.connection.read_tcp_info", return_value=None),
+            patch("client.client.run_in_parallel", lambda jobs: [job() for job in jobs]),
             patch.dict(Client.__init__.__kwdefaults__, clock=monotonic, sleep=sleep),
             patch.multiple(time, monotonic=monotonic, sleep=sleep),
             patch("commands.clusters.main.prepare"),
