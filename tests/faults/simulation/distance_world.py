@@ -8,11 +8,9 @@ import asyncio
 import math
 import random
 import sys
-import traceback
-from collections import Counter
 
 from tests.faults.simulation.distant_cluster import BACKLOG, CONSUMER_HOST, MBIT, DistantCluster, DistantConsumer
-from tests.faults.simulation.world import Result
+from tests.faults.simulation.scenario import Scenario
 from tests.support.virtual_cluster import PORT
 
 TRANSFER_S = 15
@@ -21,31 +19,17 @@ SETTINGS = {"replica.socket.timeout.ms": "5000", "barnabas.disk.reserved.bytes":
 BATCH_S_MAX = 0.3
 
 
-class DistanceWorld:
+class DistanceWorld(Scenario):
     def __init__(self, seed, log=None):
-        self.seed = seed
         self.rng = rng = random.Random(seed)
         self.round_trip_s = math.exp(rng.uniform(math.log(0.003), math.log(0.3)))
         self.mbit = math.exp(rng.uniform(math.log(0.5), math.log(8)))
         settings = SETTINGS | rng.choice(({}, {"log.flush.interval.messages": "1"}))
-        self.cluster = DistantCluster(3, settings, seed=seed)
-        self.counts = Counter()
-        self._say = log or (lambda _: None)
-
-    def run(self):
-        violations, loop = [], self.cluster.loop
-        network = loop.network
-        try:
-            self.cluster.run(self._main)
-        except (AssertionError, TimeoutError):
-            violations.append(traceback.format_exc(limit=-3))
-        return Result(
-            self.seed, f"{network.messages % 2**64:016x}", loop.now - 1000, loop.steps, violations, self.counts, 3
-        )
+        super().__init__(seed, DistantCluster(3, settings, seed=seed), log)
 
     async def _main(self):
         cluster, batches = self.cluster, self._draw_batches()
-        self._say(f"{self.round_trip_s * 1000:.0f} ms, {self.mbit:.1f} Mbit/s, {len(batches)} partitions")
+        self.say(f"{self.round_trip_s * 1000:.0f} ms, {self.mbit:.1f} Mbit/s, {len(batches)} partitions")
         await cluster.create("live", [1, 2, 3])
         await cluster.fill(batches)
         self.counts["acknowledged"] = sum(map(len, batches))
@@ -81,7 +65,7 @@ class DistanceWorld:
         cluster = self.cluster
         await cluster.add_replica(3)
         longest_s = await cluster.longest_write_s("live", size=10, pause_s=0.5, until=cluster.is_copied)
-        self._say(f"the slowest write took {longest_s:.2f} s")
+        self.say(f"the slowest write took {longest_s:.2f} s")
         # The first response for the new replicas has a batch.
         assert longest_s < 2 * BATCH_S_MAX + 8 * self.round_trip_s + 0.2, f"a write took {longest_s:.2f} s"
         assert 3 in cluster.partition("live").isr

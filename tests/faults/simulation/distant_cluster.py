@@ -1,6 +1,7 @@
 """A cluster in virtual time with distant hosts, and a consumer that gives up requests as stock clients do."""
 
 import asyncio
+from collections import Counter
 
 from protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
@@ -21,6 +22,10 @@ REQUEST_TIMEOUT_S = 10
 
 
 class DistantCluster(TopicCluster):
+    def __init__(self, size, properties, **options):
+        super().__init__(size, properties, **options)
+        self.counts = Counter()
+
     def move_away(self, host, round_trip_s, mbit):
         self.loop.network.distant[host] = Link(round_trip_s, mbit * MBIT)
 

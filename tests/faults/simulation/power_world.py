@@ -12,8 +12,9 @@ from protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRespon
 from tests.faults.simulation.check_comparison import ComparisonCheck
 from tests.faults.simulation.choice_world import ChoiceWorld
 from tests.faults.simulation.clients import last_epoch
+from tests.faults.simulation.distance_world import DistanceWorld
 from tests.faults.simulation.group_client import OF_ONE_GROUP
-from tests.faults.simulation.plan import CHOICES, POWER
+from tests.faults.simulation.plan import CHOICES, DISTANCE, POWER
 from tests.faults.simulation.power_cluster import DURABLE, LEDGER, WITHOUT_SYNCS, PowerCluster, try_commit
 from tests.faults.simulation.scenario import Scenario
 from tests.faults.simulation.stable_reads import stable_records
@@ -29,7 +30,8 @@ MODES = ("default", "default", "default", "durable", "synced ledger", "without s
 
 
 def new_world(seed, log=None):
-    return (PowerWorld if seed in POWER else ChoiceWorld if seed in CHOICES else World)(seed, log=log)
+    scenarios = {POWER: PowerWorld, CHOICES: ChoiceWorld, DISTANCE: DistanceWorld}
+    return next((each for seeds, each in scenarios.items() if seed in seeds), World)(seed, log=log)
 
 
 class PowerWorld(Scenario):

@@ -1,4 +1,4 @@
-"""The trace and the result of a seed that runs its own steps on a `PowerCluster`, instead of those of `World`."""
+"""The trace and the result of a seed that runs its own steps on a `VirtualCluster`, instead of those of `World`."""
 
 import hashlib
 import traceback
