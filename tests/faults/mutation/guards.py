@@ -30,6 +30,7 @@ GUARDS = [
             *_of("storage.rewrite", "_copy_unless_on_disk", "_is_segment_lost", "_is_small_file_lost"),
         ],
     ),
+    (["storage/test_producer_gaps.py"], _of("storage.producer_state", "ProducerState.remove_others")),
     (["broker/metadata/test_idle_end.py"], _of("broker.metadata.idle_end", "is_idle_end", "_changes_nothing")),
     (
         ["broker/repair/test_comparison_rules.py"],
