@@ -1,7 +1,7 @@
 """Finds each broker's host on the listener between brokers, for `common/machines.py`.
 
-Metadata has only the addresses of the client's own listener, so this reads the brokers' settings. That also works with
-Apache Kafka.
+Metadata has only the addresses of the client's own listener. A broker reports the hosts of all. Apache Kafka and
+older releases do not, so each running broker's settings are read instead.
 """
 
 from __future__ import annotations
@@ -11,10 +11,12 @@ from contextlib import suppress
 from typing import Final
 
 from client.addresses import Address
+from client.broker_status import ask_status
 from client.client import Client
 from client.cluster import brokers
 from client.configs import BROKER, Resource, describe_configs
 from client.errors import ClientError, RefusedError, UnsupportedApiError
+from protocol.extensions.hosts_status import HOSTS_KEY
 
 TIMEOUT_S: Final = 5.0
 _NAME_KEYS: Final = ("inter.broker.listener.name", "security.inter.broker.protocol")
@@ -51,6 +53,8 @@ def ask_hosts(client: Client) -> dict[int, str | None]:
         resource = Resource(BROKER, str(broker.id))
         # A reassignment needs neither the permission to read settings, nor a response from every broker.
         with suppress(ClientError), client.timeout(TIMEOUT_S):
+            if status := ask_status(client, broker.id, HOSTS_KEY, dict[int, str]):
+                return dict(status[0])
             entries = describe_configs(client, [resource], keys=[*_NAME_KEYS, *_LISTENER_KEYS])[resource]
             reported[broker.id] = read_inter_broker_host({each.name: each.value for each in entries}, broker.address)
     return complete_hosts(listed, reported)

@@ -667,7 +667,7 @@ QUORUM_NEEDS_MACHINE: Final = _declare(
 REPLICAS_SHARE_MACHINE: Final = _declare(
     "replicas-share-machine",
     Area.PARTITIONS,
-    Urgency.WARNING,
+    Urgency.VARIES,
     "Partitions have so many replicas on [one machine](machines.md) that they stop without it.",
     impact=Impact.RISK,
     headline="the loss of one machine would stop partitions",

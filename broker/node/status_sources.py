@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, TypeVar
 
 from broker.api.handlers.context import StatusSources
+from broker.metadata.broker_hosts import list_hosts
 from config.backup_secret import secret_of
 from config.cluster_settings import report_settings
 from protocol.extensions import node_status
@@ -44,6 +45,7 @@ def broker_sources(node: Node) -> StatusSources:
             _source(node_status.RECOVERY, lambda: _describe_recovery(node)),
             _source(node_status.GATEWAY_ERROR, lambda: _find_gateway_error(node)),
             _source(node_status.HEALTH, lambda: node.health.status()),
+            _source(node_status.HOSTS, lambda: _list_hosts(node)),
             _source(node_status.SCRUB, lambda: node.broker.scrubber.status()),
             _source(node_status.DIFFERENCES, lambda: node.broker.repairs.list_differences()),
             _source(node_status.FORECAST, node.forecast),
@@ -66,6 +68,11 @@ def _source(status: Status[T], read: Callable[[], T | None]) -> tuple[Status[T],
 def _report_settings(node: Node) -> dict[str, str | None]:
     layers = node.dynamic_config.layers
     return report_settings(layers.static.original, layers.broker)
+
+
+def _list_hosts(node: Node) -> dict[int, str]:
+    brokers = node.quorum.cache.image.cluster.brokers.values()
+    return list_hosts(brokers, node.broker.services.config.inter_broker_listener_name)
 
 
 def _describe_backup(node: Node) -> dict[str, str] | None:

@@ -13,6 +13,7 @@ from functools import partial
 from pathlib import Path
 
 from admin.balance.layout import Moves
+from admin.vote_advice import find_critical_machines
 from admin.votes import give_vote
 from client.availability.rules import Allowances
 from client.client import Client
@@ -34,6 +35,7 @@ from commands.setup.plan import Plan, SetupError, say
 from commands.setup.rules.growing import check_nodes, choose_voters, find_low_defaults, find_own_member
 from commands.terminal.rows import warn
 from common.listing import some_of
+from common.machines import find_machines
 from config.single_node import CLUSTER_ID_KEY
 
 
@@ -106,12 +108,17 @@ def _finish(client: Client, growth: ReplicaGrowth, nodes: list[int]) -> None:
 
 
 def _print_summary(client: Client, growth: ReplicaGrowth) -> None:
-    members = read_membership(client).serving
+    cluster = read_membership(client)
+    members = cluster.serving
     say("Every partition has three replicas, and any one node can stop.")
     if any(each.settings.get(CLUSTER_ID_KEY) for each in members):
         say(
             "Run `barnabas client NAME` again, so that applications can start while the first node is down.",
             "Save cluster.key again, because it now has all addresses.",
+        )
+    for machine, voters in find_critical_machines(find_machines(cluster.hosts), cluster.votes.voters).items():
+        warn(
+            f"nodes {some_of(voters)} share {machine}, whose loss stops the cluster: `barnabas doctor` says what to do"
         )
     if weak := growth.find_low_minimums():
         warn(f"min.insync.replicas is set to 1 for {some_of(weak)}, so a write may be acknowledged with only one copy")

@@ -217,7 +217,10 @@ def _print_summary(setup: NodeSetup, before: Membership, *, has_asked_for_vote: 
             f"{first.address.host}."
         )
     elif has_asked_for_vote and len(before.votes.voters.keys() | {node.id}) % 2 == 0:
-        say(f"Node {node.id} votes. To retire the node that it replaces, run `barnabas cluster decommission ID`.")
+        say(
+            f"Node {node.id} votes. Now retire the node that it replaces with `barnabas cluster decommission ID`, or "
+            "remove only its vote with `barnabas cluster remove-controller ID`."
+        )
     elif node.id not in before.members:
         say("To move existing partitions to this node, run `barnabas cluster rebalance`.")
     elif before.members[node.id].address != node.broker_address:

@@ -20,6 +20,7 @@ from protocol.extensions.controllers_status import CONTROLLERS_KEY
 from protocol.extensions.dead_letter_rules import DEAD_LETTER_RULES_KEY
 from protocol.extensions.forecast_status import FORECAST_STATUS_KEY, ForecastStatus
 from protocol.extensions.gateway_status import GATEWAY_ERROR_KEY
+from protocol.extensions.hosts_status import HOSTS_KEY
 from protocol.extensions.later_kinds import downgrade_refusals
 from protocol.extensions.log_recovery import RECOVERY_STATUS_KEY, RecoveryStatus
 from protocol.extensions.node_health import HEALTH_STATUS_KEY, HealthStatus
@@ -202,6 +203,13 @@ CONTROLLERS: Final = Status(
     access=Access.DESCRIBE_CONFIGS,
     overflow=Overflow.REFUSE,
 )
+HOSTS: Final = Status(
+    HOSTS_KEY,
+    dict[int, str],
+    "the [machine](machines.md) of each registered broker",
+    access=Access.DESCRIBE_CONFIGS,
+    overflow=Overflow.REFUSE,
+)
 CLUSTER_FILE: Final = Status(
     APPLY_STATUS_KEY,
     ApplyStatus,
@@ -241,6 +249,7 @@ STATUSES: Final[tuple[Status[Any], ...]] = (
     SATURATION,
     REFUSALS,
     CONTROLLERS,
+    HOSTS,
     CLUSTER_FILE,
     CLIENT_ACCESS,
     SETTINGS,

@@ -19,10 +19,11 @@ from client.availability.rules import Allowances, PartitionState, find_obstacles
 from client.broker_hosts import complete_hosts
 from common.machines import Machine, find_machines, group_by_machine
 from common.quantities import pluralize
+from protocol.extensions.node_status import HOSTS
 from protocol.features import KRAFT_VERSION
 
 MACHINES_MIN: Final = 3
-"""Fewer machines cannot tolerate the loss of each."""
+"""Fewer machines cannot tolerate the loss of each, so their findings are only notes."""
 _UNAVOIDABLE: Final = Allowances(single_replica=True, min_isr_equals_replicas=True)
 """No assignment helps such a topic, and it has findings of its own."""
 
@@ -34,6 +35,8 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def list_hosts(snapshot: Snapshot) -> dict[int, str | None]:
+    if known := next(filter(None, (each.read_status(HOSTS) for each in snapshot.brokers)), None):
+        return {each.id: known.get(each.id) for each in snapshot.brokers}
     reported = {each.id: each.inter_broker_host for each in snapshot.brokers}
     if not any(reported.values()):
         return reported  # The clients' addresses alone are too little evidence for an alarm.
@@ -43,7 +46,7 @@ def list_hosts(snapshot: Snapshot) -> dict[int, str | None]:
 def find_topics_sharing_machines(snapshot: Snapshot) -> list[Topic]:
     """Returns the topics that may depend on one machine. The collector looks up more about them."""
     machines = find_machines(list_hosts(snapshot))
-    if _count_known(machines) < MACHINES_MIN or len(set(machines.values())) == len(machines):
+    if len(set(machines.values())) == len(machines):
         return []
     return [
         topic
@@ -56,6 +59,18 @@ def find_topics_sharing_machines(snapshot: Snapshot) -> list[Topic]:
 
 def _count_known(machines: Mapping[int, Machine]) -> int:
     return len({each for each in machines.values() if isinstance(each, str)})
+
+
+def _find_all_machines(snapshot: Snapshot) -> dict[int, Machine]:
+    """Includes those of dedicated controllers, unless the brokers' hosts say nothing."""
+    hosts = list_hosts(snapshot)
+    if snapshot.quorum is not None and _count_known(find_machines(hosts)):
+        hosts = {each.id: each.host for each in snapshot.quorum.voters} | hosts
+    return find_machines(hosts)
+
+
+def _choose_severity(snapshot: Snapshot) -> Severity:
+    return Severity.WARNING if _count_known(_find_all_machines(snapshot)) >= MACHINES_MIN else Severity.NOTE
 
 
 def _find_replicas(snapshot: Snapshot) -> Iterator[Finding]:
@@ -71,7 +86,7 @@ def _find_replicas(snapshot: Snapshot) -> Iterator[Finding]:
         if obstacles := find_obstacles(own, sharing, {}, None, _UNAVOIDABLE):
             yield Finding(
                 kinds.REPLICAS_SHARE_MACHINE,
-                Severity.WARNING,
+                _choose_severity(snapshot),
                 f"the loss of {machine} would stop {pluralize(len(obstacles), 'partition')} with several replicas on "
                 f"its nodes {some(nodes)}: {some(f'{each.topic}-{each.partition}' for each in obstacles)}",
                 _describe_spreading(snapshot, machines, max(len(each.replicas) for each in sharing)),
@@ -86,24 +101,19 @@ def _describe_spreading(snapshot: Snapshot, machines: Mapping[int, Machine], rep
 
 
 def _find_voters(snapshot: Snapshot, quorum: Quorum) -> Iterator[Finding]:
-    hosts = list_hosts(snapshot)
     voters = [each.id for each in quorum.voters]
-    machines = find_machines(hosts)
-    if _count_known(machines):
-        machines = find_machines({each.id: each.host for each in quorum.voters} | hosts)
+    machines = _find_all_machines(snapshot)
     critical = find_critical_machines(machines, voters)
-    if critical and _count_known(machines) >= MACHINES_MIN:
-        severity = Severity.WARNING
-    elif len(voters) == 2 and len(hosts) >= MACHINES_MIN and not _count_known(machines) and is_generated(snapshot):
-        severity = Severity.NOTE  # A rehearsal on one host gets the advice, and no alarm.
-    else:
+    # A rehearsal on one host gets the advice too, if it has lost its third voter.
+    is_meaningful = _count_known(machines) or (len(voters) == 2 and is_generated(snapshot))
+    if not critical or not is_meaningful or len(machines) < VOTERS_FOR_ONE_FAILURE:
         return
     names = " or ".join(each if isinstance(each, str) else f"node {each}" for each in critical)
     yield Finding(
         kinds.QUORUM_NEEDS_MACHINE,
-        severity,
+        _choose_severity(snapshot),
         f"the loss of {names} would stop the cluster, because the quorum has {pluralize(len(voters), 'voter')} "
-        f"(node {some(sorted(voters))}) and needs {len(voters) // 2 + 1}",
+        f"(node {', '.join(map(str, sorted(voters)))}) and needs {len(voters) // 2 + 1}",
         _describe_new_voter(snapshot, machines, voters),
         # It takes that finding's place while a controller without a vote restarts.
         tracked_as=kinds.CONTROLLER_WITHOUT_VOTE,
@@ -120,6 +130,8 @@ def _describe_new_voter(snapshot: Snapshot, machines: Mapping[int, Machine], vot
         remedy = removal if len(groups) >= VOTERS_FOR_ONE_FAILURE else f"{remedy}. Then {removal}"
     if len(groups) == 1:
         remedy += ". Repeat that for a third machine"
+    if not is_generated(snapshot) and list_hosts(snapshot).keys().isdisjoint(voters):
+        remedy += ". With the Helm chart, set controllers.replicas=3 instead"
     if snapshot.finalized and not snapshot.finalized.get(KRAFT_VERSION):
         upgrade = suggest_command(snapshot, "cluster", "upgrade", f"{KRAFT_VERSION}=1")
         remedy = f"let the voters change with `{upgrade}` (see setup-by-hand.md in the manual). Then {remedy}"

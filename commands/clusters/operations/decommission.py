@@ -138,6 +138,13 @@ class _Decommission:
                 name for name, move in moves.items() if count(move.after) < count(layout.brokers.keys() & move.before)
             ]:
                 say(f"WARN No other {unit} is left for {some_of(fewer)}, so two replicas will share one.")
+        staying = {each for move in moves.values() for each in move.after}
+        unknown = sorted(each for each, host in layout.hosts.items() if not host and each in staying - found.alive)
+        if unknown:
+            say(
+                f"Broker {some_of(unknown)} is down, and its machine is unknown. If it shares one, run "
+                f"`{command('cluster', 'rebalance')}` once it is back."
+            )
         if found.running:
             say(f"{some_of(sorted(found.running))} will be planned once the running moves have ended.")
         if offline := [name for name in self._remaining(found) if layout.partitions[name].leader is None]:

@@ -35,7 +35,7 @@ def build(hosts, replicas=(1, 2, 3), voters=(1, 2, 3), min_isr=2, target=(), pub
         ("abcd", {}),
         ("abca", {}),
         ("aaa", {"voters": [1]}),
-        ("aab", {}),
+        ("ab", {"voters": [1], "replicas": [1, 2]}),
         ("abcd", {"voters": [1, 2, 3, 4]}),
         ("abca", {"replicas": [1]}),
         ("abca", {"replicas": [1, 2]}),
@@ -70,6 +70,12 @@ def test_a_layout_that_depends_on_one_machine(hosts, layout, text, remedy, publi
 
 def test_two_voters_on_one_host_are_only_a_note():
     assert [each.severity for each in machines.find(build("aaa", voters=[1, 2]))] == [Severity.NOTE]
+
+
+def test_two_machines_get_notes_and_those_of_controllers_count():
+    assert [each.severity for each in machines.find(build("aab"))] == [Severity.NOTE] * 2
+    [found] = machines.find(build("bbc", voters=[1, 3, 9]))
+    assert found.severity is Severity.WARNING and "add a machine" in found.remedy
 
 
 def test_a_restart_before_the_cluster_has_grown_is_no_new_problem():

@@ -47,6 +47,7 @@ OUTCOMES = {
     **dict.fromkeys(LISTED, (NO, NO, NO, ALL, ALL)),
     "barnabas.access.status": (NO, NO, NO, ALL, ALL),
     "barnabas.apply.status": (PART, PART, PART, ALL, ALL),
+    "barnabas.hosts.status": (NO, NO, NO, ALL, ALL),
     "barnabas.controllers.status": (NO, NO, NO, ALL, ALL),
     "barnabas.dead.letter.rules": (ALL, ALL, ALL, ALL, ALL),
     "barnabas.differences.status": (NO, NO, NO, ALL, ALL),
