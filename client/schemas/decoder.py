@@ -3,15 +3,47 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import cached_property
-from typing import TYPE_CHECKING
+from functools import cached_property, lru_cache
+from typing import TYPE_CHECKING, Final, Self
 
 from client.errors import ClientError
 from client.schemas.errors import SerializationError, UnknownSchemaError
-from client.schemas.wire import MAGIC, Headers, Source, names_schema
+from client.schemas.wire import MAGIC, Headers, SchemaId, Source, names_schema
 
 if TYPE_CHECKING:
     from client.schemas.serde import Decoded, Serde
+    from schemas.field_types import FieldType
+
+SCHEMAS_MAX: Final = 1000
+
+
+class DecodedJson(bytes):
+    """The JSON of a key or a value. It takes the place of the stored bytes in a record."""
+
+    decoded: Decoded
+    source: Source
+    decoder: LenientDecoder
+
+    @classmethod
+    def of(cls, decoded: Decoded, source: Source, decoder: LenientDecoder) -> Self:
+        json = cls(decoded.json)
+        json.decoded, json.source, json.decoder = decoded, source, decoder
+        return json
+
+    def get_type(self) -> FieldType:
+        return self.decoder.describe(self.decoded.schema_id, self.source, self.decoded.message)[0]
+
+
+def without_branch_names(data: bytes | None) -> bytes | None:
+    """Returns the JSON in which a path finds a field in every branch of an Avro union; None if it is not needed."""
+    if not isinstance(data, DecodedJson) or data.decoded.schema_type != "AVRO" or data.count(b"{") < 2:
+        return None
+    type_, has_unions = data.decoder.describe(data.decoded.schema_id, data.source, None)
+    if not has_unions:
+        return None
+    from schemas import branches, json_values
+
+    return json_values.dump(branches.remove_branch_names(type_, data.decoded.value))
 
 
 class LenientDecoder:
@@ -20,6 +52,7 @@ class LenientDecoder:
     def __init__(self, open_serde: Callable[[], Serde]) -> None:
         """`open_serde` is called at most once. It raises ClientError if there is no registry."""
         self._open_serde = open_serde
+        self.describe = lru_cache(SCHEMAS_MAX)(self._describe)
 
     def decode(self, data: bytes | None, source: Source, headers: Headers) -> Decoded | SerializationError | None:
         """Returns None if the data names no schema."""
@@ -36,6 +69,13 @@ class LenientDecoder:
         if isinstance(self._serde_or_cause, str):
             raise UnknownSchemaError(self._serde_or_cause)
         return self._serde_or_cause
+
+    def _describe(self, schema_id: SchemaId, source: Source, message: str | None) -> tuple[FieldType, bool]:
+        """Returns the type of decoded data, and whether it has Avro unions."""
+        from schemas.branches import find_unions
+
+        type_ = self.serde.registry.schema(schema_id, source.subject).value_type(message)
+        return type_, any(find_unions(type_))
 
     @cached_property
     def _serde_or_cause(self) -> Serde | str:

@@ -13,8 +13,8 @@ from typing import Any, Final
 import msgspec
 
 from admin.records import ConsumerRecord
+from client.schemas.decoder import DecodedJson
 from commands.records.csv_cells import NUMBERS, OMITTED, CellError, CellParser
-from commands.records.decoder import TypedJson
 from common.escaping import escape
 from schemas import InvalidValueError, json_values
 from schemas.field_types import CONTAINERS, TIMES, FieldType, Kind
@@ -50,7 +50,7 @@ class ChangeDetector:
         if not self._are_columns_chosen:
             self._check_whole_record(record, cells)
         if fields:
-            type_ = record.value.get_type() if isinstance(record.value, TypedJson) else None
+            type_ = record.value.get_type() if isinstance(record.value, DecodedJson) else None
             if id(type_) in self._common_fields or len(self._common_fields) < SCHEMAS_MAX:
                 self._common_fields.setdefault(id(type_), (type_, set(fields)))[1].intersection_update(fields)
             for name in cells.keys() & fields.keys():
@@ -71,6 +71,8 @@ class ChangeDetector:
     def _check_whole_record(self, record: ConsumerRecord, cells: Mapping[str, str]) -> None:
         if record.key == b"":
             self._change("key", "an empty key as no key")
+        if isinstance(record.key, DecodedJson):
+            self._warn("typed key", "The keys have a schema, which `produce -f csv` gives them only with --key-subject")
         if record.headers:
             self._change("headers", "the records without their headers")
         if not (record.key or b"").strip() and not any(map(str.strip, cells.values())):
@@ -82,7 +84,9 @@ class ChangeDetector:
         if name != name.strip():
             self._change("name", f"the field {name!r} without the spaces around its name")
         field = _find_field(type_, name)
-        if field is None:
+        if type_ is not None and type_.kind is Kind.UNION:
+            self._change("union", "no columns for the fields of a union's branches")
+        elif field is None:
             self._change("unknown", f"no column for a field that the schema does not list, such as {name!r}")
         elif type_ is None:
             if not raw.startswith(b'"') or raw == cell.encode():

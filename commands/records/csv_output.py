@@ -18,6 +18,7 @@ from admin.columns import Records
 from admin.json_lines import json_data
 from admin.records import ConsumerRecord
 from client.errors import ClientError
+from client.schemas.decoder import without_branch_names
 from commands.records.csv_changes import ChangeDetector
 from commands.records.formulas import FormulaGuard
 from common.escaping import escape_lines
@@ -142,10 +143,7 @@ class CsvPrinter:
     def _cell(self, name: str, record: ConsumerRecord, fields: dict[str, msgspec.Raw] | None) -> str:
         if name in RECORD_COLUMNS:
             return RECORD_COLUMNS[name](record)
-        while fields and name not in fields and "." in name:
-            outer, _, name = name.partition(".")
-            fields = _fields_of(bytes(fields.get(outer, b"")))
-        text = bytes((fields or {}).get(name, b"null"))
+        text = _find_field(fields, name) or _find_field(_fields_of(without_branch_names(record.value)), name) or b"null"
         if text.startswith(b'"'):
             with suppress(msgspec.DecodeError):  # Half of a surrogate pair stays an escape.
                 return str(msgspec.json.decode(text))
@@ -165,6 +163,14 @@ def _fields_of(value: bytes | None) -> dict[str, msgspec.Raw] | None:
     except (msgspec.DecodeError, UnicodeError, RecursionError):
         return None
     return fields if fields and "" not in fields and fields.keys().isdisjoint(RECORD_COLUMNS) else None
+
+
+def _find_field(fields: dict[str, msgspec.Raw] | None, name: str) -> bytes:
+    """Returns nothing if the field is missing."""
+    while fields and name not in fields and "." in name:
+        outer, _, name = name.partition(".")
+        fields = _fields_of(bytes(fields.get(outer, b"")))
+    return bytes((fields or {}).get(name, b""))
 
 
 def _needed_columns(record: ConsumerRecord, fields: dict[str, msgspec.Raw] | None) -> list[str]:

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import argparse
 import sys
-from collections.abc import Callable
-from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Final
 
 import msgspec
@@ -13,9 +11,9 @@ import msgspec
 from admin import formats
 from admin.columns import Data, Records
 from client.errors import ClientError
-from client.schemas.decoder import LenientDecoder
+from client.schemas.decoder import DecodedJson, LenientDecoder
 from client.schemas.errors import SerializationError, UnknownSchemaError
-from client.schemas.wire import SchemaId, Source
+from client.schemas.wire import Source
 from commands.records.options import CSV
 from commands.records.printer import Print
 from commands.schemas.locator import registry_of, with_remedy
@@ -24,19 +22,11 @@ from protocol.records.record import Header
 
 if TYPE_CHECKING:
     from client.schemas.serde import Decoded, Serde
-    from schemas.field_types import FieldType
 
 TIMEOUT_S: Final = 5.0
 WARNINGS_MAX: Final = 10
-SCHEMAS_MAX: Final = 1000
 _WITHOUT_DIGITS: Final = str.maketrans("", "", "0123456789")
 """Causes that differ only in their numbers are of one kind."""
-
-
-class TypedJson(bytes):
-    """A value that was decoded by its schema."""
-
-    get_type: Callable[[], FieldType]
 
 
 class RecordDecoder:
@@ -51,7 +41,6 @@ class RecordDecoder:
         self._uses_schemas = uses_schemas
         self._is_copy = is_copy
         self._quotes_text = quotes_text
-        self._get_type = lru_cache(SCHEMAS_MAX)(self._find_type)
         self._decoder = LenientDecoder(self._open_serde)
         self._warned: set[str] = set()
         self._registry = registry_of(options, TIMEOUT_S) if options.decode else None
@@ -109,12 +98,7 @@ class RecordDecoder:
             return None
         if self._options.format != CSV:
             return decoded.json_with_message if self._is_copy else decoded.json
-        typed = TypedJson(decoded.json)
-        typed.get_type = partial(self._get_type, decoded.schema_id, source.subject, decoded.message)
-        return typed
-
-    def _find_type(self, schema_id: SchemaId, subject: str, message: str | None) -> FieldType:
-        return self._decoder.serde.registry.schema(schema_id, subject).value_type(message)
+        return DecodedJson.of(decoded, source, self._decoder)
 
     def _open_serde(self) -> Serde:
         from client.schemas.serde import Serde

@@ -19,7 +19,9 @@ from commands.clusters.arguments import usage_error
 from commands.schemas.files import read_schema
 from commands.schemas.locator import open_registry
 from commands.schemas.subjects import prefix_errors, register, version_of
+from commands.terminal.rows import warn
 from common.escaping import escape
+from schemas.branches import find_confusable_branches
 from schemas.field_types import FieldType, Kind
 
 
@@ -64,6 +66,8 @@ class RecordEncoder:
     def encoded(self, records: Iterable[ProducerRecord]) -> Iterator[ProducerRecord]:
         """Skips blank lines and keeps nulls. Raises ClientError at the first record that does not match its schema."""
         for number, record in enumerate(records, 1):
+            if number == 1 and record.topic is not None:
+                self._warn_about_copy()
             key, value, part = record.key, record.value, "key"
             headers: Headers = record.headers
             if self.value and not key and value is not None and not value.strip():
@@ -77,6 +81,15 @@ class RecordEncoder:
             except SerializationError as error:
                 raise ClientError(f"{record.place(number)}: its {part} does not match the schema: {error}") from None
             yield record._replace(key=key, value=value, headers=list(headers))
+
+    def _warn_about_copy(self) -> None:
+        """A decoded record names its branch only if that is ambiguous in its own version of the schema."""
+        for part in filter(None, (self.key, self.value)):
+            if pair := find_confusable_branches(part.value_type()):
+                warn(
+                    f"a {part.part} that an older schema wrote as {pair[0]} becomes {pair[1]} if it has just those "
+                    "fields. A copy of the stored bytes, without --decode and --encode, keeps every branch"
+                )
 
 
 def _encoder(

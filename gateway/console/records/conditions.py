@@ -18,6 +18,7 @@ import msgspec
 
 from admin.json_escapes import escape_pattern
 from client.errors import ClientError
+from client.schemas.decoder import without_branch_names
 from gateway.console.records.json_paths import NOT_JSON, NUMBER, PATH, STRING, Path, parse_path, parse_string, values_at
 from gateway.console.records.matchers import Matcher
 
@@ -78,9 +79,11 @@ class Condition:
             return False  # An exception for every plain key would double the time of a search.
         try:
             found = self._pick(self._decode(data))
-            return any(map(self._accepts, values_at(found, self._rest))) if self._rest else self._accepts(found)
+            if any(map(self._accepts, values_at(found, self._rest))) if self._rest else self._accepts(found):
+                return True
         except NOT_JSON:
-            return False
+            pass
+        return type(data) is not bytes and self.matches(without_branch_names(data) or b"")
 
     def _accepts(self, found: Any) -> bool:
         kind = type(found)

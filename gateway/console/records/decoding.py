@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 from client.errors import ClientError
-from client.schemas.decoder import LenientDecoder
+from client.schemas.decoder import DecodedJson, LenientDecoder
 from client.schemas.serde import Decoded, Serde
 from client.schemas.wire import Headers, SchemaId, Source, names_schema, schema_header, schema_id_in
 from protocol.records.record import Record
 
 
-class Json(bytes):
-    """The JSON of a key or a value. It takes the place of the stored bytes in a record."""
+class Json(DecodedJson):
+    """It also keeps the stored bytes, which pages show."""
 
-    decoded: Decoded
     stored: bytes
 
     @property
@@ -59,6 +58,6 @@ class RecordDecoder:
         found = self._decoder.decode(data, source, headers)
         if data is None or not isinstance(found, Decoded):
             return data
-        json = Json(found.json)
-        json.decoded, json.stored = found, data
+        json = Json.of(found, source, self._decoder)
+        json.stored = data
         return json

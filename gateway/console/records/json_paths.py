@@ -9,6 +9,7 @@ from typing import Any, Final, TypeAlias
 import msgspec
 
 from client.errors import ClientError
+from client.schemas.decoder import without_branch_names
 
 Path: TypeAlias = tuple[str | None, ...]
 """Field names and array indexes. None stands for every element of an array."""
@@ -76,6 +77,8 @@ def text_at(data: bytes | None, path: Path) -> str | None:
         for step in path:
             containers = [_MEMBERS.decode(each) for each in values if bytes(each).lstrip()[:1] in (b"{", b"[")]
             values = [child for each in containers for child in _children(each, step)]
+        if not values and (bare := without_branch_names(data)):
+            return text_at(bare, path)
         texts = [bytes(each).decode() for each in values]
         return ", ".join(msgspec.json.decode(each) if each[:1] == '"' else each for each in texts) if texts else None
     except NOT_JSON:

@@ -108,7 +108,8 @@ def test_keys_and_values_with_a_string_schema_gain_no_quotes(sql, tmp_path):
     (tmp_path / "s.avsc").write_text('"string"')
     schemas = "--schema", tmp_path / "s.avsc", "--key-schema", tmp_path / "s.avsc"
     assert sql.command("produce", "quoted", '"a \\"b\\""', '""', "-k", "k", *schemas)[0] == 0
-    assert copy(sql, tmp_path, "quoted", *schemas) == ("", True)
+    warnings, is_same = copy(sql, tmp_path, "quoted", *schemas)
+    assert is_same and warnings.count("WARN") == 1 and "--key-subject" in warnings
 
 
 def test_consume_warns_of_formulas_once_or_escapes_them(sql):
