@@ -18,7 +18,7 @@ from commands.connecting.librdkafka import as_client_errors, text_of, warn
 from commands.records.printer import Print
 from commands.records.read_loop import ReadLoop
 from commands.records.selection import Selection, describe_partitions
-from commands.records.time_range import TimeRange
+from commands.records.time_range import TimeRange, TimeStart
 from protocol.ids import TopicPartition
 
 DISCOVERY_INTERVAL_S: Final = 10.0
@@ -76,6 +76,7 @@ class BoundedReadLoop(ReadLoop):
         print_records: Print,
         maximum: int | None = None,
         client: Client | None = None,
+        since_ms: int | None = None,
     ) -> None:
         """Without `starts`, the group assigns the partitions. With `starts`, `client` reads them directly."""
         assert (starts is None) is (client is None)
@@ -83,6 +84,7 @@ class BoundedReadLoop(ReadLoop):
         super().__init__(settings, maximum, client=client)
         self._selection = selection
         self._bounds = bounds
+        self._start = None if since_ms is None else TimeStart(since_ms)
         self._print_records = print_records
         self._done: set[TopicPartition] = set()
         self._at_end: Offsets = {}
@@ -102,6 +104,10 @@ class BoundedReadLoop(ReadLoop):
                 self._begin({each: start for each, start in starts.items() if each not in self._done})
 
     def wanted(self, records: Records) -> Records:
+        records = self._before_end(records)
+        return records if self._start is None else self._start.select(records)
+
+    def _before_end(self, records: Records) -> Records:
         where = records.partition
         if not self._bounds.are_there:
             return records

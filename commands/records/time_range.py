@@ -22,6 +22,23 @@ def lookahead_of(partition_count: int) -> int:
     return max(LOOKAHEAD_BYTES // partition_count, PARTITION_BYTES_MIN)
 
 
+class TimeStart:
+    """Skips the records before the first one of a time. A broker's offset for it can be that of a marker."""
+
+    def __init__(self, since_ms: int) -> None:
+        self._since_ms = since_ms
+        self._begun: set[TopicPartition] = set()
+
+    def select(self, records: Records) -> Records:
+        if records.partition in self._begun:
+            return records
+        for index, timestamp in enumerate(records.timestamps()):
+            if timestamp >= self._since_ms:
+                self._begun.add(records.partition)
+                return records.part(index)
+        return records.part(0, 0)
+
+
 class TimeRange:
     def __init__(self, since_ms: int | None, until_ms: int, lookahead_bytes: float) -> None:
         """A partition ends after `lookahead_bytes` without a record of the range. With 0, no record is skipped."""

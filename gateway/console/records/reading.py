@@ -21,6 +21,7 @@ from gateway.console.records.merging import Merger
 from gateway.console.records.scanning import scan
 from gateway.console.records.searching import Search
 from gateway.console.records.shown import Row, row_of
+from gateway.console.records.time_ends import find_ends
 from protocol.ids import ZERO_UUID, TopicPartition
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.records.batch import RecordBatch
@@ -80,10 +81,10 @@ def begin(
 ) -> Cursor:
     """Returns the initial cursor: at an offset, at a time, or at the end where the direction starts.
 
-    Each partition ends before its first record with a timestamp of `until_ms` or later.
+    With `until_ms`, it can cover later records too, which the search leaves out.
     """
     wanted = [TopicPartition(topic.name, number) for number in topic.readable]
-    ends = offsets_at(client, wanted, LATEST) if until_ms is None else offsets_since(client, wanted, until_ms)[0]
+    ends = offsets_at(client, wanted, LATEST) if until_ms is None else find_ends(client, wanted, until_ms)
     if direction is Direction.LIVE:
         starts = ends
     elif offset is not None:

@@ -33,13 +33,19 @@ class Search(NamedTuple):
     parts: tuple[str, ...] = PARTS
     formatter: RecordFormatter | None = None
     """None leaves records as they are stored."""
+    times: range | None = None
+    """The timestamps of the wanted records."""
 
     def among(self, batch: RecordBatch, start: int, end: int) -> Iterable[Record]:
         """Returns the matching records from the offset `start` to below `end`."""
-        matcher = self.matcher
+        matcher, times = self.matcher, self.times
+        if times is not None and batch.max_timestamp < times.start:
+            return ()
         if matcher is not None and batch.magic == CURRENT_MAGIC and not self._may_be_in(matcher, batch):
             return ()
         records: Iterable[Record] = (each for each in batch.records() if start <= each.offset < end)
+        if times is not None:
+            records = (each for each in records if each.timestamp in times)
         if self.formatter is not None:
             records = map(self.formatter.format, records)
         if matcher is None:

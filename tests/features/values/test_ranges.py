@@ -1,11 +1,13 @@
 """Parts of each kind of topic: the last records, a range of times, and the records that transactions hide."""
 
 import json
+import re
 import time
+from html import unescape
 
 import pytest
 
-from tests.features.values.tools import new_name
+from tests.features.values.tools import new_name, parse_pairs
 from tests.features.values.topics import TOPICS, fill_plainly, fill_with_transactions, send
 from tests.support.waiting import DEADLINE_S
 
@@ -126,3 +128,28 @@ def test_each_export_says_that_an_open_transaction_has_ended_it(tools):
         assert json.loads(tools.run("sql", f"select count(*) n from {topic}")) == {"n": 1}
         assert "open transaction" in tools.warnings
         client.abort_transaction(DEADLINE_S)
+
+
+@pytest.mark.parametrize("lookahead", [1, 100])
+def test_the_times_of_transaction_markers_bound_no_range(tools, monkeypatch, lookahead):
+    for name in ("LOOKAHEAD_OFFSETS", "SAMPLE_OFFSETS"):
+        monkeypatch.setattr(f"gateway.console.records.time_ends.{name}", lookahead)
+    topic = tools.new_topic()
+    with tools.stock_producer(is_transactional=True) as client:
+        for day in range(1, 7):
+            client.begin_transaction()
+            send(client, topic, [{"value": str(day), "timestamp": (day - 1) * 86_400_000 + 1}])
+            client.commit_transaction(DEADLINE_S)
+    assert tools.consume_values(topic, "-e", "-o", "@1970-01-05T00:00Z") == [5, 6]
+    query = "from=time&at=1970-01-03T00:00Z&until=1970-01-05T00:00Z"
+    assert set(re.findall(r"/records/0/(\d+)", tools.page(f"/topics/{topic}?{query}"))) == {"4", "6"}
+    assert parse_pairs(tools.page(f"/topics/{topic}/download?{query}")) == [(None, 3), (None, 4)]
+
+
+def test_the_consoles_next_page_keeps_a_range_of_relative_times(tools, monkeypatch):
+    topic, times = timed(tools, 10, 11, 20), {"2h": 10, "1h": 20}
+    monkeypatch.setattr("gateway.console.views.records.parse_time", lambda text, _: times[text])
+    monkeypatch.setattr("gateway.console.views.records.ROWS", 1)
+    [link] = re.findall(r'href="([^"]*cursor=[^"]*)"', tools.page(f"/topics/{topic}?from=time&at=2h&until=1h"))
+    times |= {"2h": 15, "1h": 25}
+    assert set(re.findall(r"/records/0/(\d+)", tools.page(unescape(link)))) == {"1"}

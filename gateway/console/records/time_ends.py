@@ -1,0 +1,36 @@
+"""Finds the offsets up to which a list with an end time reads.
+
+A broker names the first offset with a later time. But producers choose their timestamps, and a transaction marker has
+the time of its commit. So the end moves on, in growing steps, until a sample has only later records.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Final
+
+from client.client import Client
+from client.offsets import LATEST, Offsets, offsets_at, offsets_since
+from gateway.console.records.fetching import range_reader
+from protocol.ids import TopicPartition
+
+LOOKAHEAD_OFFSETS: Final = 5000
+"""The partitions share this many in the first step."""
+SAMPLE_OFFSETS: Final = 100
+
+
+def find_ends(client: Client, partitions: Collection[TopicPartition], until_ms: int) -> Offsets:
+    """Raises ClientError."""
+    ends, log_ends = offsets_since(client, partitions, until_ms)[0], offsets_at(client, partitions, LATEST)
+    moving, step = list(partitions), max(LOOKAHEAD_OFFSETS // max(len(partitions), 1), SAMPLE_OFFSETS)
+    with range_reader(client) as reader:
+        while moving:
+            ends |= {each: min(ends[each] + step, log_ends[each]) for each in moving}
+            samples = {each: range(ends[each], log_ends[each])[:SAMPLE_OFFSETS] for each in moving}
+            moving = [
+                part.partition
+                for part in reader.read_first_parts(samples)
+                if min((each.timestamp for each in part.records()), default=-1) < until_ms
+            ]
+            step *= 2
+    return ends
