@@ -7,6 +7,7 @@ the key with another schema id. The registry and a few stored keys show which fo
 from __future__ import annotations
 
 import argparse
+import zlib
 from contextlib import suppress
 from functools import cached_property
 from typing import TYPE_CHECKING, Final, NamedTuple
@@ -15,6 +16,7 @@ from admin.records import ProducerRecord
 from client.client import Client
 from client.errors import ClientError
 from client.offsets import EARLIEST, LATEST, leaders, offsets_at
+from client.produce import partition_for_key
 from client.range_reader import RangeReader
 from client.reader import FetchConfig
 from client.schemas.decoder import LenientDecoder
@@ -58,7 +60,9 @@ class _KeyForm(NamedTuple):
 class KeyWarning:
     """It checks one key of each topic. A failure of the check never stops a write."""
 
-    def __init__(self, client: Client, options: argparse.Namespace) -> None:
+    def __init__(self, client: Client, options: argparse.Namespace, partitioner: str) -> None:
+        self._partitions_like_java = partitioner.startswith("murmur2")
+        self._checked_partitions: set[str] = set()
         self._client = client
         self._options = options
         self._encodes_keys = wants_key_encoding(options)
@@ -68,13 +72,31 @@ class KeyWarning:
         self._outage: RegistryUnavailableError | None = None
         """A registry that does not respond delays only the first topic."""
 
-    def check(self, topic: str, record: ProducerRecord) -> None:
+    def check(self, topic: str, partition_count: int, record: ProducerRecord) -> None:
+        self._check_form(topic, record)
+        is_hashed = record.key and record.partition is None and partition_count > 1 and self._partitions_like_java
+        if record.value is None and is_hashed and topic not in self._checked_partitions:
+            self._checked_partitions.add(topic)
+            self._check_partitioner(topic, partition_count)
+
+    def _check_partitioner(self, topic: str, count: int) -> None:
+        """librdkafka hashes keys with CRC32 by default, and Java with murmur2."""
+        stored = {(number, each.key) for number, each in self._sample(topic, LATEST) if each.key and each.value}
+        like_java = sum(partition_for_key(key, count) == number for number, key in stored)
+        like_librdkafka = sum(zlib.crc32(key) % count == number for number, key in stored)
+        if like_librdkafka > max(like_java, len(stored) * 3 // 4):
+            warn(
+                f"the keys of {topic} seem to be in the partitions that librdkafka chooses, and a tombstone in another "
+                "partition deletes nothing. To choose the same, add -X partitioner=consistent_random"
+            )
+
+    def _check_form(self, topic: str, record: ProducerRecord) -> None:
         if record.key is None or topic in self._checked:
             return
         if self._encodes_keys:
-            if record.value is not None or self._options.key_schema_id is not None:
+            if self._options.key_schema_id is not None:
                 return
-            self._check_tombstone(Source(topic, "key"), record)
+            self._check_encoded_key(Source(topic, "key"), record)
         elif (header := schema_header("key", record.headers)) is not None:
             if header and not self._has_decoded_input:
                 return
@@ -82,10 +104,11 @@ class KeyWarning:
         elif schema_id_in(record.key) is not None:
             return
         else:
-            self._check_plain_key(Source(topic, "key"), record.key)
+            self._check_plain_key(Source(topic, "key"), record.key, record.topic)
         self._checked.add(topic)
 
-    def _check_plain_key(self, keys: Source, key: bytes) -> None:
+    def _check_plain_key(self, keys: Source, key: bytes, origin: str | None) -> None:
+        """`origin` is the topic of which the record is a copy."""
         stored = self._read_keyed_records(keys.topic, LATEST)
         typed = next((each for each in reversed(stored) if names_schema(each.key, each.headers, "key")), None)
         form = None if typed is None else _KeyForm.of(typed)
@@ -105,6 +128,11 @@ class KeyWarning:
             _warn_of_plain_key(keys, "have", form.options(keys.subject))
         elif latest_id is not None:
             _warn_of_plain_key(keys, "have", f"--key-subject {keys.subject}")
+        elif origin and origin != keys.topic and self._has_decoded_input:
+            original = Source(origin, "key")
+            with suppress(ClientError):
+                if self._find_latest_id(original.subject) is not None:
+                    _warn_of_plain_key(original, "have", f"--key-subject {original.subject}")
 
     def _check_key_with_header(self, keys: Source, record: ProducerRecord) -> None:
         """A decoded copy has the JSON of a key, and still the header of its stored form."""
@@ -112,13 +140,13 @@ class KeyWarning:
         if error is not None and not isinstance(error, UnknownSchemaError):
             warn(f"a header names the schema of a key, but {error}. To encode keys, add --key-subject {keys.subject}")
 
-    def _check_tombstone(self, keys: Source, record: ProducerRecord) -> None:
+    def _check_encoded_key(self, keys: Source, record: ProducerRecord) -> None:
         stored = (each for place in (EARLIEST, LATEST) for each in self._read_keyed_records(keys.topic, place))
         forms = {_KeyForm.of(each) for each in stored if each.value and names_schema(each.key, each.headers, "key")}
         if others := sorted(each.options(keys.subject) for each in forms - {_KeyForm.of(record)}):
             warn(
-                f"some keys of {keys.topic} name their schema in other bytes, so these tombstones do not delete them. "
-                f"Write the tombstones also with {', and with '.join(others[:5])}"
+                f"some keys of {keys.topic} name their schema in other bytes, so these records do not replace them. "
+                f"To replace or delete them, write also with {', and with '.join(others[:5])}"
             )
 
     def _find_error(self, keys: Source, record: Record | ProducerRecord) -> SerializationError | None:
@@ -151,9 +179,12 @@ class KeyWarning:
             return None
 
     def _read_keyed_records(self, topic: str, place: int) -> list[Record]:
-        """Returns records from the start or the end of a few partitions, if the user may read them."""
+        return [record for _, record in self._sample(topic, place)]
+
+    def _sample(self, topic: str, place: int) -> list[tuple[int, Record]]:
+        """Returns partitions and records from the start or the end of a few partitions, if the user may read them."""
         client = self._client
-        found: list[Record] = []
+        found: list[tuple[int, Record]] = []
         with suppress(ClientError), client.timeout(READ_TIMEOUT_S):
             if not is_allowed(client, topic, Operation.READ):
                 return []
@@ -164,7 +195,7 @@ class KeyWarning:
             config = FetchConfig(max_wait_ms=20, partition_bytes=16 << 10, prefetches=False)
             with RangeReader(client, config, READ_TIMEOUT_S) as reader:
                 for part in reader.read_first_parts({each: range(starts[each], ends[each])[window] for each in filled}):
-                    found += (each for each in part.records() if each.key is not None)
+                    found += ((part.partition.partition, each) for each in part.records() if each.key is not None)
         return found
 
 

@@ -38,6 +38,8 @@ class TopicTable(Table):
         self._undecoded: Counter[tuple[str, str]] = Counter()
         self._versions_error: ClientError | None = None
         self._has_decoded_keys = False
+        self._source = ""
+        """The SQL of the stored rows, once they are published."""
         self.count = 0
 
     def add(self, records: FetchedRecords) -> None:
@@ -64,6 +66,7 @@ class TopicTable(Table):
 
     def publish(self) -> tuple[str, str]:
         select, source = super().publish()
+        self._source = source
         if self._has_latest:
             # A key is in several partitions after partitions were added. Offsets order one partition, times all.
             self._context.workspace.db.execute(f"""create or replace view latest.{quote(self.name)} as {select}
@@ -83,7 +86,23 @@ class TopicTable(Table):
                 f"latest has several rows for {pluralize(count, 'key')}. Their bytes differ, as with two versions of "
                 "a schema, so compaction keeps each of them too"
             )
+        if self._has_latest and (count := self._count_missed_tombstones()):
+            yield (
+                f"the tombstone of {pluralize(count, 'key')} has other key bytes or another partition than an earlier "
+                "record, so compaction keeps that record. latest has it too, if the bytes differ"
+            )
         yield from super().describe_problems()
+
+    def _count_missed_tombstones(self) -> int:
+        """Counts the keys that end with a tombstone, and still have a record for compaction."""
+        query = f"""select count(*) from (
+            select 1 from (
+                select any_value(_key) k, arg_max(_value is null, _offset) is_deleted,
+                    (arg_max(_time, _offset), max(_offset)) place
+                from {self._source}
+                where _key in (select _key from {self._source} where _value is null) group by key_bytes, _partition)
+            group by k having arg_max(is_deleted, place) and not bool_and(is_deleted))"""
+        return int(self._context.workspace.db.execute(query).fetchall()[0][0])
 
     def _count_repeated_keys(self) -> int:
         repeated = f"select 1 from latest.{quote(self.name)} group by _key having count(*) > 1"

@@ -6,7 +6,8 @@ import pytest
 from confluent_kafka.schema_registry import SchemaRegistryClient
 
 from tests.features.rest.proxy import proxy_here
-from tests.features.values.formats import FORMATS
+from tests.features.values.formats import FORMATS, Format, record
+from tests.features.values.formats import datum as datum_of
 from tests.features.values.tools import PARTS, READERS, WRITERS
 from tests.features.values.topics import TOPICS, fill_plainly
 
@@ -120,3 +121,48 @@ def test_the_proxy_normalizes_keys_in_both_versions_and_never_values(tools):
         default.produce(topic, "json", {"key": "ö", "value": "ö"})
     stored = [(each.key.decode(), each.value.decode()) for each in tools.broker.records(topic)]
     assert stored == [('"ö"', r'"\u00f6"')] * 2 + [(r'"\u00f6"', r'"\u00f6"')]
+
+
+@pytest.mark.parametrize("path", ["id", "event.id"])
+def test_a_path_finds_a_field_in_every_event_type(tools, registry, path):
+    events = [record("Sold", id="int", total="int"), record("Closed", id="int"), record("Opened", id="int")]
+    values = [{"id": 7, "total": 1}, ("Closed", {"id": 7}), ("Opened", {"id": 8})]
+    data = [
+        datum_of(events, each) if path == "id" else datum_of(record("E", event=events), {"event": each})
+        for each in values
+    ]
+    topic = tools.new_topic()
+    fill_plainly(tools, topic, serialize_all(registry, topic, Format("avro", data)))
+    assert tools.run("consume", topic, "-e", "-f", "csv", "--columns", path).split() == [path, "7", "7", "8"]
+    rows = tools.page(f"/topics/{topic}/download?as=csv&by=field&q={path}%3D7&columns={path}").splitlines()
+    assert [each.rpartition(",")[2] for each in rows] == [path, "7", "7"]
+
+
+def test_a_decoded_copy_warns_if_branches_or_keys_can_change(tools, registry):
+    grown = record("Created", {"name": "by", "type": "string", "default": ""}, id="int")
+    versions = [[record("Created", id="int")], [grown, record("Deleted", id="int")]]
+    topic = tools.new_topic()
+    old, _ = serialize_all(registry, topic, Format("avro", [datum_of(each, {"id": 1}) for each in versions]))
+    fill_plainly(tools, topic, [old])
+    lines = tools.run("consume", topic, "-e", "--decode", "-f", "json")
+    tools.produce_lines(tools.new_topic(), lines, "--subject", f"{topic}-value")
+    assert "as Created becomes Deleted" in tools.warnings and f"add --key-subject {topic}-key" in tools.warnings
+    tools.run("consume", topic, "-e", "-f", "csv")
+    assert "only with --key-subject" in tools.warnings
+
+
+def test_sql_reports_a_tombstone_with_another_schema_id(tools, registry):
+    topic, versions = tools.new_topic(), [datum_of(record("K", id=each), {"id": 1}) for each in ("int", "long")]
+    old, new = serialize_all(registry, topic, Format("avro", versions))
+    fill_plainly(tools, topic, [old, {"key": new["key"]}])
+    assert tools.run("sql", f"from latest.{topic}") and "the tombstone of 1 key" in tools.warnings
+
+
+def test_a_tombstone_in_another_partition_gets_warnings(tools):
+    topic = tools.new_topic(6)
+    fill_plainly(tools, topic, [{"key": "alice", "value": "{}", "timestamp": 1}])
+    for options, is_missed in ([], True), (["-X", "partitioner=consistent_random"], False):
+        tools.run("produce", topic, "", "-Z", "-k", "alice", *options)
+        assert ("add -X partitioner=consistent_random" in tools.warnings) == is_missed
+        tools.run("sql", f"from latest.{topic}")
+        assert ("the tombstone of 1 key" in tools.warnings) == is_missed
