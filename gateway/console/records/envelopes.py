@@ -26,17 +26,24 @@ class Content(NamedTuple):
 
 
 def unwrap(data: bytes) -> Content:
-    """Returns the data itself if it is no envelope."""
-    content, fields = Content(data), _read_object(data)
-    if _is_connect(fields):
-        content = Content(bytes(fields["payload"]), ("payload",))
-        fields = _read_object(content.data)
+    """Returns the data itself if it is no envelope. A CloudEvent may hold the other two."""
+    content, fields = _unwrap_connect(Content(data))
+    if "specversion" in fields and (event_type := _read_string(fields, "type")):
+        content, fields = _unwrap_connect(_select(content, fields, ("data", "data_base64"), event_type))
     operation = _read_string(fields, "op")
     if operation in _OPERATIONS and _is_debezium(fields):
-        return _select(content, fields, (_ROWS.get(operation, "after"), "updateDescription"), _OPERATIONS[operation])
-    if "specversion" in fields and (event_type := _read_string(fields, "type")):
-        return _select(content, fields, ("data", "data_base64"), event_type)
+        label = f"{content.label} {_OPERATIONS[operation]}".lstrip()
+        return _select(content, fields, (_ROWS.get(operation, "after"), "updateDescription"), label)
     return content
+
+
+def _unwrap_connect(content: Content) -> tuple[Content, Mapping[str, msgspec.Raw]]:
+    """Also returns the fields of the result."""
+    fields = _read_object(content.data)
+    if not _is_connect(fields):
+        return content, fields
+    payload = bytes(fields["payload"])
+    return Content(payload, (*content.path, "payload"), content.label), _read_object(payload)
 
 
 def read_event_type(headers: Iterable[tuple[str, bytes | None]]) -> str:

@@ -33,6 +33,7 @@ CASES = [
     (change("d"), "delete", change("d")),
     (EVENT | {"data": NEW}, "order.paid", NEW),
     (EVENT | {"data_base64": "AA=="}, "order.paid", "AA=="),
+    (EVENT | {"data": connect(change("d", before=OLD))}, "order.paid delete", OLD),
     (EVENT, "order.paid", EVENT),
     *((each, "", each) for each in ({"schema": "v1", "payload": 1}, {"op": "c", "after": 1}, {"op": []}, [NEW], 5)),
 ]
@@ -50,6 +51,8 @@ def test_numbers_keep_their_digits_and_headers_name_a_binary_cloud_event():
     headers = [("ce_specversion", b"1.0"), ("ce_type", b"order.paid")]
     row = row_of(0, Record(0, 0, None, b'{"schema":null,"payload":[1.10,123456789012345678901234]}', headers))
     assert (row.value.label, row.value.text) == ("order.paid", "[1.10,123456789012345678901234]")
+    deletion = Record(0, 0, None, json.dumps(change("d", before=OLD)).encode(), headers)
+    assert row_of(0, deletion).value.label == "order.paid delete"
 
 
 def test_folding_adds_no_text():
