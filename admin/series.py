@@ -12,7 +12,7 @@ from functools import cached_property
 from statistics import median_high
 from typing import NamedTuple, TypeAlias
 
-from protocol.extensions.series_call import NodeValues, ReadSeries, SeriesPoint, SeriesReply, TopicValues
+from protocol.extensions.series_call import MINUTES, NodeValues, ReadSeries, SeriesPoint, SeriesReply, TopicValues
 
 
 class Value(NamedTuple):
@@ -39,6 +39,7 @@ class ClusterSeries:
     def __init__(self, call: ReadSeries, replies: Mapping[int, SeriesReply]) -> None:
         """Needs at least one reply. The brokers' clocks say where the series end."""
         self._is_total = call.name is None
+        self._is_by_minute = call.resolution == MINUTES
         self.step_ms = max(each.step_ms for each in replies.values())
         self.replies = {broker: each for broker, each in sorted(replies.items()) if each.step_ms == self.step_ms}
         usual = median_high(each.newest for each in self.replies.values())
@@ -58,6 +59,9 @@ class ClusterSeries:
         """Returns times and brokers."""
         starts = [(at_ms, broker) for broker, reply in self.replies.items() for at_ms in reply.starts_ms]
         return sorted(each for each in starts if self.times_ms.start <= each[0] < self.times_ms.stop + self.step_ms)
+
+    def list_missing_brokers(self) -> list[tuple[int, ...]]:
+        return [each.missing_brokers for each in self._steps]
 
     # Topics.
 
@@ -84,8 +88,25 @@ class ClusterSeries:
     def sum_lags(self) -> Series:
         return self._lags.totals
 
-    def find_peak_lags(self) -> Mapping[str, float]:
-        return self._lags.peaks
+    def find_peak_lags(self) -> Mapping[str, Value]:
+        """A peak is partial if the group's lag was a lower bound at some time, or a missing broker may have had it."""
+        peaks = self._lags.peaks
+        partial: set[str] = set()
+        for step in self._steps:
+            partial |= self._find_lower_bounds(step)
+            if not self._is_by_minute and step.missing_brokers:
+                partial |= peaks.keys()
+            elif any(each not in step.points for each in step.missing_brokers):
+                partial |= peaks.keys() - self._merge_lags(step).keys()
+        return {name: Value(lag, name in partial) for name, lag in peaks.items()}
+
+    def _find_lower_bounds(self, step: _Step) -> set[str]:
+        return {
+            self.replies[broker].groups[index]
+            for broker, point in step.points.items()
+            if point.groups
+            for index in array("H", point.groups.lower_bounds)
+        }
 
     def find_longest_waits(self) -> Series:
         series = []
@@ -100,11 +121,8 @@ class ClusterSeries:
         found: dict[str, list[tuple[float, float]]] = {}
         for at_ms, step in zip(self.times_ms, self._steps, strict=True):
             lags = self._merge_lags(step)
-            for broker, point in step.points.items():
-                for index in array("H", point.groups.lower_bounds if point.groups else b""):
-                    lags.pop(self.replies[broker].groups[index], None)
-            for name, lag in lags.items():
-                found.setdefault(name, []).append(((at_ms + self.step_ms) / 1000, lag))
+            for name in lags.keys() - self._find_lower_bounds(step):
+                found.setdefault(name, []).append(((at_ms + self.step_ms) / 1000, lags[name]))
         return found
 
     @cached_property
@@ -130,8 +148,10 @@ class ClusterSeries:
 
     def _make_group_value(self, step: _Step, number: float, is_lower_bound: bool) -> Value | None:
         points = step.points.values()
-        if not self._is_total:  # One group needs only its coordinator.
-            return _make_value(number, is_lower_bound) if any(each.groups for each in points) else None
+        if not self._is_total:
+            # One sample needs only the group's coordinator, but a quarter of an hour may have had several.
+            missing = () if self._is_by_minute else step.missing_brokers
+            return _make_value(number, is_lower_bound, missing) if any(each.groups for each in points) else None
         value = _make_value(number, any(each.lacks_groups for each in points), step.missing_brokers) if points else None
         # One partition without a commit must not hide that all other lags are zero.
         return value._replace(is_partial=True) if value and is_lower_bound else value

@@ -113,6 +113,8 @@ class TopicStats:
     messages_in: int = 0
     bytes_in: int = 0
     bytes_out: int = 0
+    debugging_bytes_out: int = 0
+    """The part of `bytes_out` that brokers have read, for repairs and to measure lag."""
     bytes_rejected: int = 0
     converted: int = 0
     """The number of recompressed records."""

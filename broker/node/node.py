@@ -519,8 +519,13 @@ class Node:
     def _start_series(self) -> None:
         if self._config.barnabas_series_interval_ms > 0:
             spaces = self._logs.spaces
-            recorder = start_series(self.broker, self._plain_environment, spaces, lambda: not self._why_not_ready())
+            recorder = start_series(self.broker, self._plain_environment, spaces, self._is_in_contact)
             self._down.callback(recorder.stop)
+
+    def _is_in_contact(self) -> bool:
+        """Unlike readiness, it holds while a change of the metadata is being replayed."""
+        is_cut_off = self.quorum.raft.leader_silence_s * 1000 > self._config.broker_session_timeout_ms
+        return not is_cut_off and self._why_broker_not_ready() is None
 
     def forecast(self) -> ForecastStatus:
         return ForecastStatus(self.security.find_expiries(), self._disk_monitor.predict_full_in_s())

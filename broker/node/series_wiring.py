@@ -12,7 +12,7 @@ from broker.series.persister import SeriesPersister
 from broker.series.recorder import SeriesRecorder
 from broker.series.sampler import SeriesSampler
 from broker.series.series_file import SeriesFile
-from protocol.apis import API_VERSIONS
+from protocol.apis import API_VERSIONS, SASL_HANDSHAKE
 from protocol.errors import ErrorCode
 from protocol.extensions.files import TIME_SERIES
 from protocol.extensions.series_call import NodeValues
@@ -21,7 +21,9 @@ from storage.disk_space import DiskSpace
 _ROUTINE_CODES: Final = frozenset(
     {ErrorCode.NONE, ErrorCode.MEMBER_ID_REQUIRED, ErrorCode.REBALANCE_IN_PROGRESS, ErrorCode.CONCURRENT_TRANSACTIONS}
 )
-"""These are steps of the protocol, as is the refusal of a version of ApiVersions."""
+"""These are steps of the protocol."""
+_NEGOTIATIONS: Final = (API_VERSIONS, SASL_HANDSHAKE)
+"""Clients learn the supported versions and mechanisms from their errors."""
 
 
 def start_series(
@@ -48,7 +50,7 @@ def start_series(
 
 
 def _read_node(broker: BrokerRole, spaces: Collection[DiskSpace]) -> NodeValues:
-    errors = [served.stats.errors for key, served in broker.dispatcher.served.items() if key != API_VERSIONS]
+    errors = [served.stats.errors for key, served in broker.dispatcher.served.items() if key not in _NEGOTIATIONS]
     return NodeValues(
         cpu_s=process_cpu_s(),
         failed_requests=sum(count for each in errors for code, count in each.items() if code not in _ROUTINE_CODES),

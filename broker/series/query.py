@@ -60,7 +60,8 @@ class _RowFilter:
         else:
             may_be_unnamed = OTHERS in ids or hash_name(self._name) in ids
             self.has_reached_limit = may_be_unnamed and not self.indexes and not self.is_denied
-        self.lacks_rows = (self.has_reached_limit and not self._takes_others) or not self._withheld.isdisjoint(ids)
+        self.withholds_rows = not self._withheld.isdisjoint(ids)
+        self.lacks_rows = (self.has_reached_limit and not self._takes_others) or self.withholds_rows
 
 
 def read_series(
@@ -97,6 +98,7 @@ def read_series(
         if groups:
             point.groups = _list_groups(frame, groups)
             point.lacks_groups = groups.lacks_rows or frame.lacks_groups
+            reply.withholds_groups |= groups.withholds_rows
         point.node = frame.node if with_node else None
         reply.has_reached_limit |= any(each.has_reached_limit for each in filters)
         reply.points.append(point)

@@ -122,7 +122,8 @@ class SeriesSampler:
             found[name] = Candidate(TopicValues(0, 0, 0, size), 0)
             yield
         for name, stats in [*topics_stats.take_forgotten(), *topics_stats.by_name.items()]:
-            counts[stats] = stats.messages_in, stats.bytes_in, stats.bytes_out, stats.replication_bytes_in
+            consumed = stats.bytes_out - stats.debugging_bytes_out
+            counts[stats] = stats.messages_in, stats.bytes_in, consumed, stats.replication_bytes_in
             records, written, read, copied = map(sub, counts[stats], self._counts.get(stats, (0, 0, 0, 0)))
             new = Candidate(TopicValues(records, written, read, 0), written + read + copied)
             if (known := found.get(name)) is not None:

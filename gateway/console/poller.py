@@ -24,9 +24,11 @@ from client.tiered_storage import tiered_partitions
 from client.time_lag import ask_time_lags
 from gateway.console.charts.live_history import Point, append_sample
 from gateway.console.cluster_view import ClusterView, sum_sizes
+from protocol.acls import Operation
 from protocol.extensions.group_lag import TimeLag
 from protocol.ids import TopicPartition
 from protocol.internal_topics import INTERNAL_TOPICS, REMOTE_LOG_METADATA_TOPIC
+from protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 
 PAUSE_S: Final = 2.0
 """The poll interval. It is longer if a poll takes longer."""
@@ -118,6 +120,7 @@ class _Sampler:
         self._remote_sizes: dict[TopicPartition, int] = {}
         self._time_lags: dict[str, TimeLag] = {}
         self._topics: list[Topic] | None = None
+        self._may_read_sizes = True
         self.points = points
 
     def take(self) -> ClusterView:
@@ -169,7 +172,21 @@ class _Sampler:
             for each in topic.partitions
             if each.leader not in sample.silent
         }
-        self._sizes = leader_sizes(self._client, leaders, asks_for_all=True)
+        if not self._sizes and snapshot.topics is not self._topics:
+            self._may_read_sizes = _may_describe_cluster(self._client)
+        self._sizes = leader_sizes(self._client, leaders, asks_for_all=True) if self._may_read_sizes else {}
         has_tiering = any(topic.name == REMOTE_LOG_METADATA_TOPIC for topic in snapshot.topics)
         tiered = tiered_partitions(self._client, leaders.values() if has_tiering else ())
         self._remote_sizes = {key: each.remote_bytes for key, each in tiered.items() if each.remote_bytes is not None}
+
+
+def _may_describe_cluster(client: Client) -> bool:
+    """Otherwise each poll of the sizes would count as a failed request. Returns True if the cluster does not say."""
+    try:
+        response = client.ask(
+            DescribeClusterRequest(include_cluster_authorized_operations=True), DescribeClusterResponse
+        )
+    except ClientError:
+        return True
+    operations = response.cluster_authorized_operations
+    return operations < 0 or bool(operations & 1 << Operation.DESCRIBE)

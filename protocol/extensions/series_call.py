@@ -93,6 +93,8 @@ class SeriesReply(msgspec.Struct, kw_only=True):
     """Whether some of the topics or groups that the call asks for may have no series of their own."""
     is_denied: bool = False
     """Whether the caller may not describe the cluster for `with_node`, or all that `name` needs."""
+    withholds_groups: bool = False
+    """Whether a group that the caller may describe is left out, because of its topics."""
     starts_ms: list[int] = []
     groups: list[str] = []
     points: list[SeriesPoint] = []

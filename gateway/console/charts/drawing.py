@@ -27,9 +27,17 @@ class Timeline(NamedTuple):
     step_ms: int = 0
     starts: Sequence[tuple[int, int]] = ()
     """The times at which brokers have started, with their ids."""
+    missing_brokers: Sequence[tuple[int, ...]] = ()
+    """Those of each point."""
 
     def place(self, at_ms: float) -> float:
         return min(100.0, round(100 * (at_ms - self.start_ms) / (self.end_ms - self.start_ms), 2))
+
+    def find_missing(self, index: int, values: Iterable[Value | None]) -> set[int]:
+        """Returns the brokers whose data a point needs. Without a value, any that is missing may have had it."""
+        if known := list(filter(None, values)):
+            return {broker for each in known for broker in each.missing_brokers}
+        return set(self.missing_brokers[index] if self.missing_brokers else ())
 
 
 class Line(NamedTuple):
@@ -56,6 +64,7 @@ class Chart(NamedTuple):
 def draw(timeline: Timeline, lines: Mapping[str, Series], as_text: Callable[[float], str], top: float) -> Chart:
     xs = [timeline.place(each + timeline.step_ms / 2) for each in timeline.times_ms]
     columns = list(zip(*lines.values(), strict=True))
+    lacks_broker = [bool(timeline.find_missing(index, each)) for index, each in enumerate(columns)]
     drawn, areas = [], []
     for label, series in lines.items():
         points = [
@@ -76,8 +85,8 @@ def draw(timeline: Timeline, lines: Mapping[str, Series], as_text: Callable[[flo
     return Chart(
         tuple(drawn),
         "".join(areas),
-        gaps=_shade(timeline, (not any(each) for each in columns)),
-        missing_brokers=_shade(timeline, (any(one and one.missing_brokers for one in each) for each in columns)),
+        gaps=_shade(timeline, (not any(each) and not lacks_broker[index] for index, each in enumerate(columns))),
+        missing_brokers=_shade(timeline, lacks_broker),
         starts="".join(f"M{timeline.place(at_ms):g},-4V100" for at_ms, _ in timeline.starts),
         top=as_text(top),
         ticks_ms=(timeline.start_ms, (timeline.start_ms + timeline.end_ms) // 2),
@@ -137,7 +146,7 @@ def _list_moments(
     for index, (x, at_ms) in enumerate(zip(xs, timeline.times_ms, strict=True)):
         values = {label: series[index] for label, series in lines.items()}
         texts = [f"{label and f'{label}: '}{_format_value(each, as_text)}" for label, each in values.items()]
-        if missing := {broker for each in values.values() if each for broker in each.missing_brokers}:
+        if missing := timeline.find_missing(index, values.values()):
             texts.append(f"data of {name_brokers(missing)} is incomplete")
         rank = round(100 * find_peak([list(values.values())]) / top)
         if index in started:

@@ -5,11 +5,11 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable, Hashable, Iterator, Mapping
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import Any, Final, NamedTuple, TypeVar
 
 from admin.diagnosis.snapshot import Broker
-from admin.series import ClusterSeries
+from admin.series import ClusterSeries, Value
 from client.addresses import Address
 from client.client import Client
 from client.errors import ClientError
@@ -25,6 +25,8 @@ T = TypeVar("T")
 ENTRIES_MAX: Final = 8
 THREADS_MAX: Final = 8
 TIMEOUT_S: Final = 5.0
+PATIENCE_S: Final = 1.0
+"""A page waits no longer for a read. Its next refresh shows the result."""
 FRESH_S: Final = 60.0
 RETRY_S: Final = 5.0
 SAMPLING_S: Final = 1.0
@@ -36,11 +38,12 @@ class Summary(NamedTuple):
     """None if no broker has answered with time series."""
     lags: Mapping[str, LagHistory] = {}
     notes: tuple[str, ...] = ()
+    is_pending: bool = False
 
 
 class StoredCharts(NamedTuple):
     charts: Mapping[Metric, Chart]
-    peak_lags: Mapping[str, float]
+    peak_lags: Mapping[str, Value]
     notes: tuple[str, ...]
     version: str
 
@@ -51,21 +54,30 @@ class _Answers(NamedTuple):
     fresh_s: float
 
 
+class _Read(NamedTuple):
+    future: Future[tuple[float, Any]]
+    """The result's expiry, and the result."""
+    begun_s: float
+    previous: Any
+    """The result that an open page shows meanwhile."""
+
+
 class SeriesReader:
     def __init__(self, connect: Callable[[], Client]) -> None:
         self._connect = connect
         self._lock = threading.Lock()
-        self._cache: dict[Hashable, tuple[float, Any]] = {}
-        """Results with their expiry, from the least recently used."""
+        self._cache: dict[Hashable, _Read] = {}
+        """From the least recently used."""
+        self._threads = ThreadPoolExecutor(ENTRIES_MAX, "series")
 
     def read_summary(self, cluster: ClusterView) -> Summary:
         call = ReadSeries(resolution=MINUTES, count=WINDOW_MINUTES, with_groups=True)
-        return self._read(cluster, call, None, _summarize)
+        return self._read(cluster, call, None, _summarize) or Summary(is_pending=True)
 
     def read_charts(
         self, cluster: ClusterView, metrics: tuple[Metric, ...], span: TimeRange, name: str | None
-    ) -> StoredCharts:
-        """`name` selects a topic or a group."""
+    ) -> StoredCharts | None:
+        """`name` selects a topic or a group. Returns None while the brokers are slow to answer."""
         sources = {each.source for each in metrics}
         call = ReadSeries(
             resolution=span.resolution,
@@ -77,18 +89,29 @@ class SeriesReader:
         )
         return self._read(cluster, call, metrics, lambda answers: _draw_all(answers, metrics))
 
-    def _read(self, cluster: ClusterView, call: ReadSeries, use: Hashable, convert: Callable[[_Answers], T]) -> T:
-        key = call, use
-        result: T
+    def _read(
+        self, cluster: ClusterView, call: ReadSeries, use: Hashable, convert: Callable[[_Answers], T]
+    ) -> T | None:
+        def fetch() -> tuple[float, T]:
+            answers = self._ask_all(cluster, call)
+            result = convert(answers)
+            return time.monotonic() + answers.fresh_s, result
+
         with self._lock:
-            until_s, result = self._cache.pop(key, (0.0, None))
-            if time.monotonic() >= until_s:
-                answers = self._ask_all(cluster, call)
-                until_s, result = time.monotonic() + answers.fresh_s, convert(answers)
-            self._cache[key] = until_s, result
+            now_s = time.monotonic()
+            read = self._cache.pop((call, use), None)
+            if read is None:
+                read = _Read(self._threads.submit(fetch), now_s, None)
+            elif read.future.done():
+                until_s, last = read.future.result()
+                if now_s >= until_s:
+                    read = _Read(self._threads.submit(fetch), now_s, last if now_s < until_s + FRESH_S else None)
+            self._cache[call, use] = read
             if len(self._cache) > ENTRIES_MAX:
-                del self._cache[next(iter(self._cache))]
-            return result
+                self._cache.pop(next(iter(self._cache))).future.cancel()
+        is_done = wait([read.future], max(0, read.begun_s + PATIENCE_S - now_s)).done and not read.future.cancelled()
+        found: T | None = read.future.result()[1] if is_done else read.previous
+        return found
 
     def _ask_all(self, cluster: ClusterView, call: ReadSeries) -> _Answers:
         silent = cluster.sample.silent
@@ -130,6 +153,8 @@ def _list_limits(series: ClusterSeries, call: ReadSeries) -> Iterator[str]:
             "the cluster" if call.with_node else "the group and all its topics" if call.with_groups else "the topic"
         )
         yield f"These charts need the permission to describe {needed}."
+    elif any(each.withholds_groups for each in replies.values()):
+        yield "The totals leave out groups that have read topics which you may not describe."
     if any(each.has_reached_limit for each in replies.values()):
         limit = f"A broker keeps separate series only for its {TOPICS_MAX} most active topics and {GROUPS_MAX} groups."
         if call.name is None:
@@ -149,7 +174,9 @@ def _draw_all(answers: _Answers, metrics: tuple[Metric, ...]) -> StoredCharts:
     if (series := answers.series) is None:
         return StoredCharts({}, {}, answers.notes, version)
     times_ms = series.times_ms
-    timeline = Timeline(times_ms.start, times_ms.stop, times_ms, series.step_ms, series.list_starts())
+    timeline = Timeline(
+        times_ms.start, times_ms.stop, times_ms, series.step_ms, series.list_starts(), series.list_missing_brokers()
+    )
     charts = {}
     if not any(each.is_denied for each in series.replies.values()):
         for metric in metrics:

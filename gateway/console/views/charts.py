@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from admin.diagnosis.rates import GroupLag
+from admin.series import Value
 from gateway.console.charts.drawing import Chart, draw_polls
 from gateway.console.charts.live_history import Point
 from gateway.console.charts.table import LIVE, RANGES, Metric
@@ -20,9 +22,13 @@ class ChartPanel(NamedTuple):
     range: str
     ranges: Sequence[str]
     notes: Sequence[str]
-    peak_lags: Mapping[str, float] = {}
+    peak_lags: Mapping[str, Value] = {}
     version: str = ""
     is_unchanged: bool = False
+    is_pending: bool = False
+
+    def find_peak(self, group: GroupLag) -> int:
+        return max(group.lag, int(self.peak_lags.get(group.group, Value(0)).number))
 
 
 def chart_panel(
@@ -42,6 +48,8 @@ def chart_panel(
     notes = summary.notes
     if chosen != LIVE:
         stored = reader.read_charts(cluster, metrics, RANGES[chosen], name)
+        if stored is None:
+            return ChartPanel({}, chosen, ranges, notes, is_pending=True)
         notes = stored.notes
         if stored.charts or not live:
             is_unchanged = context.headers.get(VERSION_HEADER) == stored.version
@@ -50,7 +58,7 @@ def chart_panel(
         metric: draw_polls(((each.at_s, read(each)) for each in cluster.points), metric.as_text)
         for metric, read in live.items()
     }
-    return ChartPanel(charts, LIVE, ranges, notes)
+    return ChartPanel(charts, LIVE, ranges, notes, is_pending=summary.is_pending)
 
 
 def _choose_range(recorded_samples: int | None, *, has_live: bool) -> str:

@@ -26,9 +26,7 @@ def overview(context: RequestContext) -> Mapping[str, Any]:
         "charts": charts,
         "partitions": sum(row.partitions for row in rows),
         "busiest": sorted(rows, key=lambda row: (-row.records_per_s, -(row.size or 0)))[:FEW],
-        "behind": sorted(cluster.rates.groups, key=lambda each: -max(each.lag, charts.peak_lags.get(each.group, 0)))[
-            :FEW
-        ],
+        "behind": sorted(cluster.rates.groups, key=charts.find_peak, reverse=True)[:FEW],
     }
 
 

@@ -2,6 +2,7 @@
 
 import csv
 import json
+import re
 import tarfile
 
 import pytest
@@ -71,7 +72,11 @@ def after_incident(tmp_path_factory):
 
 
 def read_moments(page, title):
-    return json.loads(page.get_by_role("img", name=title).get_attribute("data-moments"))
+    return json.loads(
+        page.get_by_role("img", name=re.compile(f"^{title}, over the last (hour|day|week)")).get_attribute(
+            "data-moments"
+        )
+    )
 
 
 def find_peak(page, title):
@@ -84,6 +89,7 @@ def test_an_operator_sees_the_incident_and_the_restart(browser, after_incident):
     with tab(browser, after_incident[1]) as page:
         page.goto("/")
         log_in(page, PLAIN_PASSWORD, "admin")
+        expect(page.locator(".wait")).to_have_count(0)
         assert find_peak(page, "Lag of all groups")[0] == 4070
         page.get_by_role("link", name="Day").click()
         page.wait_for_url("**/?range=day")
@@ -105,6 +111,8 @@ def test_a_restricted_user_sees_no_other_names_or_totals(browser, after_incident
     with tab(browser, after_incident[1]) as page:
         page.goto("/topics?range=day")
         log_in(page, PLAIN_PASSWORD, PLAIN_USER)
+        find_peak(page, "Records written")
+        assert "request = DescribeLogDirs" not in after_incident[0].log_text()
         for path, title in (("/", "Records written"), ("/topics", "Records written"), ("/groups", "Lag of all groups")):
             page.goto(f"{path}?range=day")
             assert 0 < find_peak(page, title)[0] <= 70

@@ -49,6 +49,9 @@ def test_moved_leaders_and_coordinators_count_nothing_twice():
         while not await try_commit(cluster.group(), 40):
             await asyncio.sleep(0.5)
         await asyncio.sleep(6)
+        with patch.object(type(cluster.running[0].quorum.loader), "is_replayed", False):
+            await asyncio.sleep(2)
+        assert not any(each.is_partial for each in (await read(cluster, 1, with_topics=True)).sum_sizes()[-2:])
         for machine in cluster.machines:
             await cluster.create("again", [machine.id])
             assert not await cluster.produce("again")
@@ -67,6 +70,7 @@ def test_moved_leaders_and_coordinators_count_nothing_twice():
             totals = await read(cluster, resolution, with_topics=True, with_groups=True, with_node=True)
             points = [point for reply in totals.replies.values() for point in reply.points]
             assert sum(each.topics.records_written for each in points if each.topics) == 103
+            assert not any(each.topics.bytes_read for each in points if each.topics), "the search for records counts"
             assert {each.number for each in totals.sum_lags() if each} - {0} == {60}
             assert [broker for _, broker in totals.list_starts()][3:] == [1, 2, 3, coordinator]
             assert {one for each in totals.sum_lags() if each for one in each.missing_brokers} == {1, 2, 3}

@@ -167,7 +167,11 @@ async def test_a_user_gets_only_what_the_user_may_describe(tmp_path):
     options = {"count": 2, "may_describe": lambda *asked: asked in allowed}
     series = cluster.read(with_node=True, **options)
     assert (rates(series), series.sum_lags()) == ([Value(1)] * 2, [Value(1, is_partial=True)] * 2)
-    assert series.replies[1].groups == ["own"] and not any(each.node for each in series.replies[1].points)
+    assert (
+        series.replies[1].groups == ["own"]
+        and series.replies[1].withholds_groups
+        and not any(each.node for each in series.replies[1].points)
+    )
     for name in ("secret", "both", "other"):
         series = cluster.read(name=name, **options)
         assert series.replies[1].is_denied and not any(rates(series) + series.sum_lags())
@@ -178,6 +182,20 @@ async def restart(broker, change=lambda data: data):
     await asyncio.sleep(0.1)
     Path(broker.path).write_bytes(change(Path(broker.path).read_bytes()))
     broker.start()
+
+
+async def test_a_peak_that_a_lost_history_may_have_had_is_not_exact(tmp_path):
+    cluster = await start(tmp_path, 2)
+    cluster.groups |= {"moved": (1, 5000, ["orders"]), "stayed": (2, 7, ["orders"])}
+    await asyncio.sleep(120)
+    cluster.groups["moved"] = 2, 10, ["orders"]
+    await asyncio.sleep(60)
+    assert cluster.read().find_peak_lags() == {"moved": Value(5000), "stayed": Value(7)}
+    await restart(cluster.brokers[1], lambda data: b"")
+    await asyncio.sleep(60)
+    assert cluster.read().find_peak_lags() == {"moved": Value(10, True), "stayed": Value(7)}
+    week = cluster.read(QUARTERS, 1, name="moved")
+    assert week.sum_lags() == [Value(10, True, (1,))] and week.find_peak_lags()["moved"].is_partial
 
 
 DAMAGE = {
