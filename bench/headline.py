@@ -1,4 +1,4 @@
-"""Generates the sections of docs/performance.md that show the results of `bench.run`, and the README's table."""
+"""Generates the tables with the results of `bench.run`, in the README, docs/performance.md and bench/RESULTS.md."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import NamedTuple
 from bench.fleet import figures as fleet
 from bench.fleet.page import DATA as FLEET_DATA
 from bench.generated_rows import GENERATED_ROWS
-from bench.pages import NOT_MEASURED, PERFORMANCE, Section, wrap
+from bench.pages import FURTHER_RESULTS, NOT_MEASURED, PERFORMANCE, Section, wrap
 from bench.results import Results, describe_conditions, median_and_spread, server_title, three_digits
 from bench.row import Row
 from bench.rows import ROWS, START
@@ -48,7 +48,8 @@ def sections(results: Results) -> list[Section]:
     others = [row for row in ROWS if row is not STREAMS and row not in _WITH_OWN_TABLE]
     for name, rows in ("streams", [STREAMS]), ("clients", others), *((row.name, [row]) for row in _WITH_OWN_TABLE):
         if measured := [row for row in rows if row.name in results]:
-            found.append(Section(PERFORMANCE, name, _table(results, measured)))
+            page = PERFORMANCE if name in ("clients", TOOL_ROWS[0].name) else FURTHER_RESULTS
+            found.append(Section(page, name, _table(results, measured)))
     return [*found, comparison(results, Results(FLEET_DATA))]
 
 
@@ -70,7 +71,7 @@ def comparison(results: Results, fleet_results: Results) -> Section:
     note = (
         f"These are medians for one node, which shares {cores} cores with its clients. Records of the fast clients "
         f"have 1 KB. {_describe_fleet(fleet_results)}Kafka's memory follows from its heap of 1 GB. "
-        "[Performance](docs/performance.md) has the method, three nodes, and the cases in which Apache Kafka is faster."
+        "[Performance](docs/performance.md) has the method, and the cases in which Apache Kafka is faster."
     )
     table = "\n".join((f"| | Barnabas | {kafka} | ratio |", "|---|---:|---:|---:|", *lines))
     return Section(_README, "comparison", f"{table}\n\n{wrap(note)}")

@@ -4,7 +4,7 @@
 
 All three run at the same time, and their rounds alternate. They get equal requests, one at a time for each partition;
 a client library would send smaller ones to more nodes. `--write` stores the rounds in bench/processes.json, and
-regenerates the table in docs/performance.md.
+regenerates the table in bench/RESULTS.md.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from bench.capacity.load import LoadGenerator, Operation, Steps
 from bench.capacity.produce import VERSION, check_produced, json_batch, produce_request
 from bench.capacity.workload import Topic, checked, error_codes
 from bench.fairness import wait_until_idle
-from bench.pages import PERFORMANCE, Section, wrap
+from bench.pages import FURTHER_RESULTS, Section, wrap
 from bench.results import Conditions, Results, describe_conditions, median_and_spread
 from bench.servers import cpu_clock_s
 from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
@@ -85,7 +85,7 @@ def measure(generator: LoadGenerator, host: Host, writes: list[Operation]) -> fl
 
 def section(results: Results) -> Section:
     if not all(load.name in results for load in LOADS):
-        return Section(PERFORMANCE, "processes", "No result is published.")
+        return Section(FURTHER_RESULTS, "processes", "No result is published.")
     lines = ["| request | processes | CPU time per request, µs | relative to one process |", "|---|---:|---:|---:|"]
     for load in LOADS:
         for count in PROCESSES:
@@ -93,7 +93,7 @@ def section(results: Results) -> Section:
             ratio = statistics.median(rounds) / results.median(load.name, "1", CPU)
             lines.append(f"| {load.name} | {count} | {median_and_spread(rounds)} | {ratio:.2f} |")
     conditions = describe_conditions([results.conditions(load.name) for load in LOADS])
-    return Section(PERFORMANCE, "processes", "\n".join(lines) + "\n\n" + wrap(conditions))
+    return Section(FURTHER_RESULTS, "processes", "\n".join(lines) + "\n\n" + wrap(conditions))
 
 
 def main() -> int:

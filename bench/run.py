@@ -3,7 +3,7 @@
     python -m bench.run [--rows TEXT ...] [--rounds N] [--scale F] [--warm-up SECONDS] [--resume] [--write] [--list]
 
 With `--write`, each row is stored in bench/results.json as soon as it is measured, and the figures in README.md and
-docs/performance.md are regenerated. So a run can be interrupted, and continued with `--resume`, which skips the rows
+the other pages are regenerated. So a run can be interrupted, and continued with `--resume`, which skips the rows
 already measured at this commit. Each row then waits for an idle machine. A figure in which Kafka is still improving
 at the end of the warm-up time is not stored, and neither is a row without its first figure.
 """

@@ -3,7 +3,7 @@
     python -m bench.transaction_syncs [--rounds N] [--write]
 
 Three nodes run at the same time, and their rounds alternate. A preloaded library adds 20 ms to each sync of the third;
-concurrent syncs wait side by side. `--write` stores the rounds, and regenerates the table in docs/performance.md.
+concurrent syncs wait side by side. `--write` stores the rounds, and regenerates the table in bench/RESULTS.md.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Final
 
 from bench.client import Client
-from bench.pages import PERFORMANCE, Section, wrap
+from bench.pages import FURTHER_RESULTS, Section, wrap
 from bench.results import Conditions, Results, Rounds, describe_conditions, median_and_spread
 from bench.row import Figures
 from bench.servers import Barnabas
@@ -64,7 +64,7 @@ def section(results: Results) -> Section:
             cells = (median_and_spread(results.rounds(row, column, figure)) for column in COLUMNS)
             lines.append(f"| {row}: {figure} | {' | '.join(cells)} |")
     conditions = describe_conditions([results.conditions(STREAMS)])
-    return Section(PERFORMANCE, "transaction syncs", "\n".join(lines) + "\n\n" + wrap(conditions))
+    return Section(FURTHER_RESULTS, "transaction syncs", "\n".join(lines) + "\n\n" + wrap(conditions))
 
 
 def main() -> int:

@@ -1,7 +1,7 @@
 """Runs every ordinary task on a node with the data of a year, and on one with a tenth of it.
 
     python -m bench.aged                           both sizes; it needs Linux and 10 GB of disk
-    python -m bench.aged --write                   the same, and update docs/performance.md
+    python -m bench.aged --write                   the same, and update bench/RESULTS.md
     python -m bench.aged --only tenth --checkout ../old
 
 A sampled task should cost the same at both sizes, and any other at most ten times as much.
@@ -20,7 +20,7 @@ from bench.aged.data import Sizes, generate
 from bench.aged.node import Node
 from bench.aged.tasks import START, Cost, Tasks
 from bench.fairness import wait_until_idle
-from bench.pages import PERFORMANCE, ROOT, Section, wrap
+from bench.pages import FURTHER_RESULTS, ROOT, Section, wrap
 from bench.results import Conditions, Results, describe_conditions, three_digits
 
 DATA: Final = ROOT / "bench/aged.json"
@@ -59,7 +59,7 @@ def section(results: Results) -> Section:
         f"{results.median('year', 'seconds', START):.1f} s with {memory_mb[START]:.0f} MB, "
         f"and has at most {max(memory_mb.values()):.0f} MB after any task."
     )
-    return Section(PERFORMANCE, "aged", "\n\n".join((wrap(sentence), "\n".join(lines), conditions)))
+    return Section(FURTHER_RESULTS, "aged", "\n\n".join((wrap(sentence), "\n".join(lines), conditions)))
 
 
 def main() -> None:

@@ -7,7 +7,7 @@ from statistics import geometric_mean
 from typing import Final
 
 from bench.capacity.results import BARNABAS, KAFKA, Results, kafka_title, store, warmed_up
-from bench.pages import PERFORMANCE, ROOT, Section, wrap
+from bench.pages import FURTHER_RESULTS, ROOT, Section, wrap
 from bench.results import describe_conditions, median_and_spread
 
 DATA: Final = Path("bench/durable.json")
@@ -34,7 +34,9 @@ def section(results: Results) -> Section:
         ours, theirs = (median_and_spread(result.series[each].per_second) for each in (BARNABAS, KAFKA))
         lines.append(f"| {name} | {ours} | {theirs} | {result.rate_ratio:.2f} |")
     conditions = describe_conditions([result.conditions for result in results.values()])
-    return Section(PERFORMANCE, "durable", "\n".join(lines) + "\n\n" + wrap(f"{summary_line(results)} {conditions}"))
+    return Section(
+        FURTHER_RESULTS, "durable", "\n".join(lines) + "\n\n" + wrap(f"{summary_line(results)} {conditions}")
+    )
 
 
 def publish(measured: Results) -> None:

@@ -106,7 +106,7 @@ def sections(results: Results) -> list[Section]:
     table = _row_table(warmed_up(results))
     return [
         Section(PERFORMANCE, "capacity", f"{wrap(_headline(results))}\n\n{_group_table(warmed_up(results))}"),
-        Section(PERFORMANCE, "slower", _slower_table(results)),
+        Section(PERFORMANCE, "slower", f"{_slower_table(results)}\n\n{_conditions(results)}"),
         Section(PAGE, "rows", f"{table}\n\n{wrap(summary_line(results))}\n\n{_conditions(results)}"),
     ]
 

@@ -543,7 +543,7 @@ barnabas_backup_proven_age_seconds | gauge | | Barnabas
 barnabas_backup_state | gauge | state | Barnabas
     1 for the state of the backup: starting, ok, incomplete, damaged, failing, fenced or unsupported.
 barnabas_backup_on_data_disk | gauge | | Barnabas
-    1 if the backup's folder is on the same disk as the data of this generated node.
+    1 if the backup's folder is on the same disk as the data of this node from `init`.
 barnabas_backup_point | gauge | | Barnabas
     The number of the latest backup point; 0 if there is none.
 barnabas_backup_uploaded_bytes_total | counter | | Barnabas
@@ -567,7 +567,7 @@ barnabas_certificate_expiry_timestamp_seconds | gauge | listener, certificate | 
 barnabas_certificate_warning_timestamp_seconds | gauge | listener, certificate | Barnabas
     When its renewal is overdue: 30 days before that, or for a node's certificate a fifth of its lifetime if that is less.
 barnabas_listener_certificate_invalid | gauge | | Barnabas
-    1 if the certificate that a generated node shows to applications lacks the advertised name or a trusted issuer.
+    1 if the certificate that a node from `init` shows to applications lacks the advertised name or a trusted issuer.
 barnabas_registry_failing | gauge | | Barnabas
     1 if the process of the node's schema registry, or its last health check, has failed.
 barnabas_saturated | gauge | resource | Barnabas

@@ -125,7 +125,7 @@ def test_apache_kafka_starts_on_the_same_file_and_data(reader):
 
 
 def test_tls_alone(reader):
-    script = blocks("security", "TLS", "sh")[0]
+    script = blocks("security-by-hand", "TLS", "sh")[0]
     assert '"first"' in reader.type(f"trap 'kill $!; wait' EXIT\n{script}")
 
 
@@ -206,14 +206,14 @@ def test_an_open_cluster_is_secured_and_survives_the_loss_of_any_node(reader):
         values[key.replace("name.controller", "name.controllers")] = SERVER[key]
     reader.write("rest", {"client.security.protocol": "PLAINTEXT"})
     values |= {"gateway.rest.port": 8082, "gateway.rest.config": reader.site.directory / "rest.properties"}
-    for block in blocks("security", "Securing an open cluster", "properties"):
+    for block in blocks("security-by-hand", "Securing an open cluster", "properties"):
         restart_all(values := values | properties(block))
         assert sorted(json.loads(reader.type("curl -sS http://host1.example:8082/brokers"))["brokers"]) == [*NODES]
     del values["gateway.rest.config"]
     reader.write("admin", ADMIN | on_two_hosts(19092))
     reader.write("alice", ALICE | on_two_hosts(9192))
     reader.type(CREATE_USER + USE)
-    reader.administer(*blocks("security", "Securing an open cluster", "sh"))
+    reader.administer(*blocks("security-by-hand", "Securing an open cluster", "sh"))
     reader.write("registry", properties(*blocks("gateway", "Security", "properties")))
     values["gateway.registry.config"] = reader.site.directory / "registry.properties"
     for key in ("listeners", "listener.security.protocol.map", "controller.listener.names"):

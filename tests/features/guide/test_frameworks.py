@@ -1,4 +1,4 @@
-"""Each framework of docs/clients.md starts once on a generated cluster of three, with only the manual's lines."""
+"""Each framework of docs/client-frameworks.md starts once on three nodes from `init`, with only the manual's lines."""
 
 import json
 import re
@@ -60,11 +60,11 @@ def check_replicas(first):
 
 def prepare(shell, title):
     """Follows a section up to its last command, which it returns."""
-    text = section("clients", title)
+    text = section("client-frameworks", title)
     shell.save_files(text)
     if packages := re.search("`pip install (.+?)`", text):
         shell.environment["PATH"] = f"{install_packages(shlex.split(packages[1]))}:{shell.environment['PATH']}"
-    *steps, start = "".join(blocks("clients", title, "sh")).splitlines()
+    *steps, start = "".join(blocks("client-frameworks", title, "sh")).splitlines()
     shell.run("\n".join(steps))
     return start
 
@@ -128,7 +128,7 @@ def test_mirror_maker(first, shell, check_replicas):
 
 
 def test_flink(shell, check_replicas):
-    assert all(version in section("clients", "Flink") for version in FLINK_2_2)
+    assert all(version in section("client-frameworks", "Flink") for version in FLINK_2_2)
     (shell.folder / "libs").symlink_to(jars(FLINK_2_2))
     shell.environment["JDK_JAVA_OPTIONS"] += f" -Xmx512m '-Djava.io.tmpdir={shell.folder}'"
     with shell.running(prepare(shell, "Flink")) as wait_for:
@@ -155,7 +155,9 @@ def test_faststream(shell, check_replicas, library):
     topic = f"shop.receipts-{library}"
     shell.replacements = {"shop.receipts": topic}
     start = prepare(shell, "FastStream")
-    [connection] = [each for each in blocks("clients", "FastStream", "python") if f"faststream.{library} " in each]
+    [connection] = [
+        each for each in blocks("client-frameworks", "FastStream", "python") if f"faststream.{library} " in each
+    ]
     (shell.folder / "connection.py").write_text(connection)
     with shell.running(start) as wait_for:
         expect_values(wait_for, shell.folder / "shop", topic, [f"receipt for {each}" for each in ORDERS])

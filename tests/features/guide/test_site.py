@@ -23,7 +23,7 @@ MESSAGES = {
     "orders-0 has different records at offset 1: one on brokers 1 and 2, another on broker 3": "repair",
     "not stopped cleanly: Start the node again before you reboot the machine": "durability",
     "NOT_ENOUGH_REPLICAS": "troubleshooting",
-    "payments has transactions, so this output can contain aborted records": "commands",
+    "payments has transactions, so this output can contain aborted records": "records",
     "group-too-slow": "lag",
 }
 

@@ -131,7 +131,7 @@ def test_the_manuals_table_has_the_generated_settings(tmp_path):
     write(tmp_path)
     documented = {
         (file.name, setting)
-        for settings, files in re.findall(r"^\| (`.+?) \| (.+?) \|", section("clients", "Timeouts and checksums"), re.M)
+        for settings, files in re.findall(r"^\| (`.+?) \| (.+?) \|", section("client-settings"), re.M)
         for setting in re.findall("`(.+?)`", settings)
         for pattern in re.findall("`(.+?)`", files)
         for file in tmp_path.glob(pattern)
