@@ -911,7 +911,7 @@ UNKNOWN_PROBLEM: Final = _declare(
     "unknown-problem",
     Area.CHECKS,
     Urgency.SENT_NOTE,
-    "A [newer broker](watch.md#brokers-that-hang-or-are-newer) reports a problem that this release cannot describe. It "
+    "A [newer broker](watch-internals.md#brokers-that-hang-or-are-newer) reports a problem that this release cannot describe. It "
     "has the broker's name for its kind, if there is one.",
     impact=Impact.APPLICATION,
     headline="a newer broker reports a problem",
@@ -921,7 +921,7 @@ UNKNOWN_STATUS: Final = _declare(
     "unknown-status",
     Area.CHECKS,
     Urgency.NOTE,
-    "A [newer broker](watch.md#brokers-that-hang-or-are-newer) reports other values that this release does not know.",
+    "A [newer broker](watch-internals.md#brokers-that-hang-or-are-newer) reports other values that this release does not know.",
     why_no_alert="It is about the release that checks.",
 )
 # Unlike `not-looked-at`, this is not sent: its causes can be intended, and last forever.
@@ -929,7 +929,7 @@ ACCESS_NOT_CHECKED: Final = _declare(
     "access-not-checked",
     Area.CHECKS,
     Urgency.NOTE,
-    "A [client listener or registry](watch.md#listeners-and-the-registry) was not checked.",
+    "A [client listener or registry](watch-internals.md#listeners-and-the-registry) was not checked.",
     why_no_alert="It is about the machine that checks.",
 )
 REFUSALS_HIDDEN: Final = _declare(

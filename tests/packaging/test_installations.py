@@ -148,8 +148,8 @@ def test_three_services_are_installed_and_upgraded_and_survive_the_loss_of_any_o
     clone = shutil.copytree(repository[0], tmp_path / "clone")
     _, installation = blocks("install", "In a virtual environment", "sh")
     preparation, _, format_first, format_other, enabling = blocks("setup-by-hand", "systemd", "sh")
-    own_check = blocks("upgrade", "Nodes set up by hand", "sh")[0].splitlines()[0]
-    upgrade = re.sub(r".*can-stop.*", own_check, *blocks("upgrade", "In a virtual environment", "sh"))
+    own_check = blocks("upgrade-other-setups", "Nodes set up by hand", "sh")[0].splitlines()[0]
+    upgrade = re.sub(r".*can-stop.*", own_check, *blocks("upgrade-other-setups", "In a virtual environment", "sh"))
     check = blocks("setup-by-hand", "Several nodes", "sh")[-1]
     with ExitStack() as stack:
         site = Site(tmp_path, stack)

@@ -1,4 +1,4 @@
-"""Follows docs/restore.md on the manual's own cluster. A folder stands in for the bucket, and the test for systemd."""
+"""Follows docs/recovery-other-setups.md on three nodes. A folder stands in for the bucket, and the test for systemd."""
 
 import json
 import os
@@ -38,7 +38,7 @@ def wait_for_backup(site):
 
 
 def test_three_nodes_are_restored(tmp_path):
-    _, list_voters, restore_first, restore_other, _ = blocks("restore", "A cluster", "sh")
+    _, list_voters, restore_first, restore_other, _ = blocks("recovery-other-setups", "Restoring a cluster", "sh")
     store = tmp_path / "store"
     store.mkdir()
     url = store.as_uri()

@@ -224,7 +224,7 @@ def test_adopted_data_with_a_certificate_of_another_ca(kind, tmp_path):
         for file, parts in files.items():
             operator.hosts[name].write_file(f"{file}.pem", b"".join(each.bytes() for each in parts), user=USER)
         operator.run(name, "cp shop/java.properties old.properties")
-        operator.follow("production", "Your own certificate")
+        operator.follow("operate", "Your own certificate")
         operator.run(name, "sudo barnabas service restart")
         assert "certificate" in operator.run(name, "! barnabas topic list --command-config old.properties")
         assert (

@@ -62,7 +62,7 @@ def _file_with_backup(directory: Path) -> Path:
 
 
 def _recipe() -> str:
-    (recipe,) = blocks("restore", "Compose and Kubernetes", "sh")
+    (recipe,) = blocks("recovery-other-setups", "Restoring with Compose", "sh")
     return recipe
 
 
