@@ -911,8 +911,8 @@ UNKNOWN_PROBLEM: Final = _declare(
     "unknown-problem",
     Area.CHECKS,
     Urgency.SENT_NOTE,
-    "A [newer broker](watch-internals.md#brokers-that-hang-or-are-newer) reports a problem that this release cannot describe. It "
-    "has the broker's name for its kind, if there is one.",
+    "A [newer broker](watch-internals.md#brokers-that-hang-or-are-newer) reports a problem that this release cannot "
+    "describe. It has the broker's name for its kind, if there is one.",
     impact=Impact.APPLICATION,
     headline="a newer broker reports a problem",
     why_no_alert="It is about the release that checks.",
@@ -921,7 +921,8 @@ UNKNOWN_STATUS: Final = _declare(
     "unknown-status",
     Area.CHECKS,
     Urgency.NOTE,
-    "A [newer broker](watch-internals.md#brokers-that-hang-or-are-newer) reports other values that this release does not know.",
+    "A [newer broker](watch-internals.md#brokers-that-hang-or-are-newer) reports other values that this release does "
+    "not know.",
     why_no_alert="It is about the release that checks.",
 )
 # Unlike `not-looked-at`, this is not sent: its causes can be intended, and last forever.

@@ -62,11 +62,11 @@ def test_each_test_finds_its_blocks():
 CITED_BY_RELEASES = {
     "containers": ["In place of Redpanda"],
     "install": ["On a server"],
-    "repair": ["Records of a stray log", "Two histories of metadata"],
+    "repair": ["A node from an old snapshot", "Records of a stray log", "Two histories of metadata"],
     "security": ["ACLs"],
     "setup-by-hand": ["From one node to three"],
     "tiering": [],
-    "upgrade": ["Going back by a restore"],
+    "upgrade": ["Installing an older release", "Going back by a restore"],
 }
 
 

@@ -43,8 +43,15 @@ STARTS = ("One node", "Several nodes", "From one node to three", "Several cores"
 tests/packaging/test_installations.py do."""
 SECURED = ("One secured node", "Several secured nodes", "A certificate for a new node")
 """test_security_recipes.py runs these."""
-AFTER_INIT = ("Administering from a laptop", "From three machines to one", "Starting over")
-"""tests/features/setup/test_recipes.py runs these."""
+AFTER_INIT = (
+    "Your own certificate",
+    "Administering from a laptop",
+    "Adding a machine or a disk",
+    "Replacing a machine",
+    "From three machines to one",
+    "Starting over",
+)
+"""The tests in tests/features/setup run these."""
 ASKS = ("add-controller", "rebalance", "decommission", "unregister", "delete", "trim", "upgrade")
 COMBINED = (
     NODE_FILES["setup-by-hand-2"]
