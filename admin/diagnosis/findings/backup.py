@@ -78,7 +78,8 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
             kinds.BACKUP_URLS_DIFFER,
             Severity.WARNING,
             f"the nodes have different backups, so none works reliably ({listed})",
-            "on each node with a wrong URL, run: sudo barnabas init HOST --backup RIGHT_URL",
+            "copy the key from the node on which the backup was last changed to each other node, and run there: "
+            "sudo barnabas join ID HOST --key cluster.key",
         )
     status = status_of(snapshot)
     if status is None:
