@@ -164,6 +164,8 @@ class SimulatedMachines:
 
     def run(self, host, words, variables, changes_max):
         self._output, self._countdown.changes_left = io.StringIO(), changes_max
+        if 0 < len(self._cluster.running) < len(self._cluster.registered):
+            self._cluster.back_up()  # The lost node may have been the only one with another backup.
         os.environ.clear()
         os.environ.update(variables, BARNABAS_DIR=str(host.folder))
         try:
