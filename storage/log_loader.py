@@ -200,7 +200,7 @@ class LogLoader:
             for base_offset, suffix in segment_files(names)
             if base_offset >= first and suffix in (*SUFFIXES, SNAPSHOT)
         ]
-        return unsynced + [each for each in names if self._path(each) == topic_id_path(self._directory)]
+        return unsynced + [each for each in names if unsynced and self._path(each) == topic_id_path(self._directory)]
 
     def _tidy(self) -> list[str]:
         """Cleans up the folder, and returns the remaining file names. It looks for lost segments before the cleanup can

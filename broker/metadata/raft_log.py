@@ -44,6 +44,7 @@ from raft.snapshots import (
     file_name,
     read_last_contained_timestamp,
 )
+from storage.checkpoints import CLEAN_SHUTDOWN
 from storage.damage.holes import HoleError
 from storage.damage.uncached_file import open_uncached
 from storage.damage.verification import SegmentVerification
@@ -53,9 +54,10 @@ from storage.flush import FlushJob
 from storage.leader_epochs import LeaderEpochs
 from storage.leftovers import base_offsets_of
 from storage.log import Log, remove_files
-from storage.log_config import LogConfig
+from storage.log_config import UNLIMITED, LogConfig
 from storage.log_slice import LogSlice
 from storage.readable_log import floor_of
+from storage.rewrite import CheckBudget
 from storage.segment import LOG
 from storage.segment import file_name as segment_file_name
 
@@ -124,6 +126,8 @@ class KafkaMetadataLog:
             recovery_point=recovery_point(files, directory, found),
             rewrite_from=read_committed_end(files, directory).offset,
             topic_id=METADATA_TOPIC_ID,
+            # Every start recovers this log, but a clean stop leaves no old write errors to collect.
+            check_budget=CheckBudget(UNLIMITED) if files.exists(f"{log_dir}/{CLEAN_SHUTDOWN}") else None,
         )
         _complete_old_indexes(log)
         if log.log_end_offset == 0:

@@ -178,6 +178,7 @@ class Node:
         self._logs = NodeLogs(self._config, self._environment)
         self.directories, self._environment = self._logs.directories, self._logs.environment
         self._down.push_async_callback(self._close_logs)
+        self._down.push(lambda _, error, __: self._take_disk_failure(error))
         await self._logs.open(self._down)
         log_dirs = self._config.log_dirs if self._config.is_broker else ()
         self._disk_monitor = DiskMonitor(
@@ -653,6 +654,13 @@ class Node:
         if failure := next((each for each in self._list_disk_failures() if each not in known), None):
             advice = "Start the node again before you reboot the machine, because only the page cache may have the data"
             raise StorageError(failure.directory, f"{failure.message}. {advice}")
+
+    def _take_disk_failure(self, error: BaseException | None) -> bool:
+        """Turns a failed sync in an earlier step of the stop into a fault, so that the stop is not marked as clean."""
+        if isinstance(error, StorageError) and is_disk_failure(error):
+            self._on_fault(error)
+            return True
+        return False
 
     def _list_disk_failures(self) -> list[StorageError]:
         if not self.is_wired:
