@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from broker.metadata.image import TopicsImage
 from broker.repair.history import Choice, Choices
-from protocol.extensions.backup_status import AWAITS_CHOSEN_RECORDS
+from protocol.extensions.backup_status import BackupReason
 from storage.backup.state import BackupState
 
 
@@ -32,7 +32,7 @@ def describe_pending(choices: Choices, backed_up: Choices, topics: TopicsImage) 
         if epochs.get(each.key, -1) < each.leader_epoch and topics.partition(*each.key) is not None
     ]
     others = f" and {len(names) - 1} more" if len(names) > 1 else ""
-    return f"{AWAITS_CHOSEN_RECORDS} {names[0]}{others}" if names else ""
+    return f"{BackupReason.AWAITS_CHOSEN_RECORDS} {names[0]}{others}" if names else ""
 
 
 class PendingChoices:

@@ -12,7 +12,7 @@ from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.findings.generated import CLUSTER_ID
 from admin.diagnosis.snapshot import Snapshot
 from common.quantities import duration_text
-from protocol.extensions.backup_status import AWAITS_CHOSEN_RECORDS, SHARED_DISK_KEY
+from protocol.extensions.backup_status import SHARED_DISK_KEY, BackupReason
 
 URL: Final = "barnabas.backup.url"
 INTERVAL: Final = "barnabas.backup.interval.ms"
@@ -63,7 +63,7 @@ def _find_shared_disk(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _choose_remedy(status: BackupStatus) -> str:
-    if status.reason.startswith(AWAITS_CHOSEN_RECORDS):
+    if status.reason.startswith(BackupReason.AWAITS_CHOSEN_RECORDS):
         return "wait for their upload. It needs a release after 0.6 on the broker with the lowest id"
     return _REMEDIES.get(status.state, "check the brokers' logs")
 
