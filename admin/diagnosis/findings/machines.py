@@ -130,8 +130,6 @@ def _describe_new_voter(snapshot: Snapshot, machines: Mapping[int, Machine], vot
         remedy = removal if len(groups) >= VOTERS_FOR_ONE_FAILURE else f"{remedy}. Then {removal}"
     if len(groups) == 1:
         remedy += ". Repeat that for a third machine"
-    if not is_generated(snapshot) and list_hosts(snapshot).keys().isdisjoint(voters):
-        remedy += ". With the Helm chart, set controllers.replicas=3 instead"
     if snapshot.finalized and not snapshot.finalized.get(KRAFT_VERSION):
         upgrade = suggest_command(snapshot, "cluster", "upgrade", f"{KRAFT_VERSION}=1")
         remedy = f"let the voters change with `{upgrade}` (see setup-by-hand.md in the manual). Then {remedy}"
