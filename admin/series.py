@@ -28,6 +28,8 @@ Series: TypeAlias = list[Value | None]
 class _Step(NamedTuple):
     points: dict[int, SeriesPoint]
     missing_brokers: tuple[int, ...]
+    lost_brokers: tuple[int, ...] = ()
+    """Those of them whose history is lost or unreachable. The others were down, and coordinated no group."""
 
 
 class _Lags(NamedTuple):
@@ -53,7 +55,18 @@ class ClusterSeries:
             for point in reply.points:
                 if point.number in points:
                     points[point.number][broker] = point
-        self._steps = [_Step(each, _find_missing(each)) for each in points.values()]
+        self._steps: list[_Step] = []
+        lost: tuple[int, ...] = ()
+        for at_ms, of_step in zip(self.times_ms, points.values(), strict=True):
+            missing = _find_missing(of_step)
+            # A new broker's first point is incomplete too, so that point is lost only if the one before is.
+            lost = tuple(
+                each for each in missing if self._is_lost(each, at_ms if each in lost else at_ms + self.step_ms)
+            )
+            self._steps.append(_Step(of_step, missing, lost))
+
+    def _is_lost(self, broker: int, at_ms: int) -> bool:
+        return broker not in self.replies or at_ms <= self.replies[broker].intact_since_ms
 
     def list_starts(self) -> list[tuple[int, int]]:
         """Returns times and brokers."""
@@ -71,7 +84,7 @@ class ClusterSeries:
 
     def sum_sizes(self) -> Series:
         series = []
-        for points, missing in self._steps:
+        for points, missing, _ in self._steps:
             measured = {broker: each for broker, each in points.items() if each.has_sizes}
             step = _Step(measured, tuple(sorted({*missing, *points} - measured.keys())))
             series.append(self._sum_topics(step, lambda _, values: values.size_bytes))
@@ -89,14 +102,14 @@ class ClusterSeries:
         return self._lags.totals
 
     def find_peak_lags(self) -> Mapping[str, Value]:
-        """A peak is partial if the group's lag was a lower bound at some time, or a missing broker may have had it."""
+        """A peak is partial if the group's lag was a lower bound at some time, or a lost history may have had it."""
         peaks = self._lags.peaks
         partial: set[str] = set()
         for step in self._steps:
             partial |= self._find_lower_bounds(step)
-            if not self._is_by_minute and step.missing_brokers:
+            if not self._is_by_minute and step.lost_brokers:
                 partial |= peaks.keys()
-            elif any(each not in step.points for each in step.missing_brokers):
+            elif any(each not in step.points for each in step.lost_brokers):
                 partial |= peaks.keys() - self._merge_lags(step).keys()
         return {name: Value(lag, name in partial) for name, lag in peaks.items()}
 
@@ -150,7 +163,7 @@ class ClusterSeries:
         points = step.points.values()
         if not self._is_total:
             # One sample needs only the group's coordinator, but a quarter of an hour may have had several.
-            missing = () if self._is_by_minute else step.missing_brokers
+            missing = () if self._is_by_minute else step.lost_brokers
             return _make_value(number, is_lower_bound, missing) if any(each.groups for each in points) else None
         value = _make_value(number, any(each.lacks_groups for each in points), step.missing_brokers) if points else None
         # One partition without a commit must not hide that all other lags are zero.

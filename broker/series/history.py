@@ -31,12 +31,15 @@ class Catalog(msgspec.Struct, frozen=True, array_like=True, tag=2):
     topics: Names = {}
     groups: Names = {}
     starts_ms: tuple[int, ...] = ()
+    intact_since_ms: int = 0
+    """The last start that found no file, or a damaged one."""
 
     def merge(self, later: Catalog) -> Catalog:
         return Catalog(
             _merge_names(self.topics, later.topics, NAMES_PER_ROW * TOPICS_MAX),
             _merge_names(self.groups, later.groups, NAMES_PER_ROW * GROUPS_MAX),
             (self.starts_ms + later.starts_ms)[-STARTS_MAX:],
+            max(self.intact_since_ms, later.intact_since_ms),
         )
 
 

@@ -51,8 +51,12 @@ class SeriesPersister:
                 restore_entries(earlier, batch)
                 self._read_next(batches, earlier)
                 return
+            is_intact = bool(earlier.catalog.starts_ms)
         except (OSError, ValueError, msgspec.DecodeError) as error:
             logger.info("the console's charts may have a gap, because %s is unreadable: %s", self._file.path, error)
+            is_intact = False
+        if not is_intact:
+            earlier.catalog = earlier.catalog.merge(Catalog(intact_since_ms=self._history.catalog.starts_ms[-1]))
         self._history.is_loading = False
         self._history.prepend(earlier)
         merged = [self._history.find(each.resolution, each.number) for each in self._unsaved.values()]

@@ -77,6 +77,7 @@ def read_series(
         newest=newest,
         next_sample_in_ms=max(0, min((open_minute + 1) * history.interval_ms - now_ms, history.interval_ms)),
         recorded_samples=max((open_minute + 1 - (each.number + 1) * each.resolution for each in history), default=0),
+        intact_since_ms=now_ms if history.is_loading else catalog.intact_since_ms,
         is_loading=history.is_loading,
         starts_ms=[each for each in catalog.starts_ms if each >= numbers.start * step_ms],
     )

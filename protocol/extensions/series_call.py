@@ -87,6 +87,8 @@ class SeriesReply(msgspec.Struct, kw_only=True):
     next_sample_in_ms: int
     recorded_samples: int
     """The age of the oldest point of any resolution, in samples."""
+    intact_since_ms: int = 0
+    """From then on, a gap means that the broker was down. Earlier points may be lost."""
     is_loading: bool = False
     """Whether the points from before the broker's start are still missing."""
     has_reached_limit: bool = False

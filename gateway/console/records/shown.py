@@ -61,7 +61,8 @@ class Preview(NamedTuple):
 def row_of(partition: int, record: Record, columns: Sequence[Path] = (), *, is_transactional: bool = False) -> Row:
     cells = [text_at(record.value, path) for path in columns]
     value = _show_content(record.value)
-    label = " ".join(filter(None, (read_event_type(record.headers), value.label))) or value.path
+    event_type = read_event_type(record.headers)
+    label = f"{event_type} {value.label.removeprefix(event_type).strip()}".strip() or value.path
     parts = [record.key, record.value]
     for name, data in record.headers:
         parts += name.encode(errors="replace"), data

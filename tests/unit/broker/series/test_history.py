@@ -187,15 +187,30 @@ async def restart(broker, change=lambda data: data):
 async def test_a_peak_that_a_lost_history_may_have_had_is_not_exact(tmp_path):
     cluster = await start(tmp_path, 2)
     cluster.groups |= {"moved": (1, 5000, ["orders"]), "stayed": (2, 7, ["orders"])}
-    await asyncio.sleep(120)
+    await asyncio.sleep(20 * 60)
     cluster.groups["moved"] = 2, 10, ["orders"]
     await asyncio.sleep(60)
     assert cluster.read().find_peak_lags() == {"moved": Value(5000), "stayed": Value(7)}
     await restart(cluster.brokers[1], lambda data: b"")
     await asyncio.sleep(60)
     assert cluster.read().find_peak_lags() == {"moved": Value(10, True), "stayed": Value(7)}
-    week = cluster.read(QUARTERS, 1, name="moved")
-    assert week.sum_lags() == [Value(10, True, (1,))] and week.find_peak_lags()["moved"].is_partial
+    week = cluster.read(QUARTERS, 2, name="moved")
+    assert week.sum_lags() == [None, Value(10, True, (1,))] and week.find_peak_lags()["moved"].is_partial
+
+
+async def test_a_new_broker_and_one_that_returns_with_its_history_leave_peaks_exact(tmp_path):
+    cluster = SeriesCluster(asyncio.get_running_loop(), tmp_path, 2)
+    cluster.groups |= {"idle": (2, 0, ["orders"]), "busy": (2, 7, ["orders"])}
+    await asyncio.sleep(150)
+    for each in cluster.brokers.values():
+        each.start()
+    for step in (cluster.brokers[1].crash, cluster.brokers[1].start):
+        await asyncio.sleep(40 * 60)
+        step()
+    await asyncio.sleep(120)
+    for resolution in POINTS_KEPT:
+        assert cluster.read(resolution).find_peak_lags() == {"idle": Value(0), "busy": Value(7)}
+        assert set(cluster.read(resolution, name="busy").sum_lags()) == {None, Value(7)}
 
 
 DAMAGE = {
