@@ -33,17 +33,19 @@ class DecodedJson(bytes):
     def get_type(self) -> FieldType:
         return self.decoder.describe(self.decoded.schema_id, self.source, self.decoded.message)[0]
 
+    @cached_property
+    def without_branch_names(self) -> bytes | None:
+        type_, names = self.decoder.describe(self.decoded.schema_id, self.source, self.decoded.message)
+        if not any(each in self.decoded.json for each in names):
+            return None
+        from schemas import branches, json_values
+
+        return json_values.dump(branches.remove_branch_names(type_, self.decoded.value))
+
 
 def without_branch_names(data: bytes | None) -> bytes | None:
     """Returns the JSON in which a path finds a field in every branch of an Avro union; None if it is not needed."""
-    if not isinstance(data, DecodedJson) or data.decoded.schema_type != "AVRO" or data.count(b"{") < 2:
-        return None
-    type_, has_unions = data.decoder.describe(data.decoded.schema_id, data.source, None)
-    if not has_unions:
-        return None
-    from schemas import branches, json_values
-
-    return json_values.dump(branches.remove_branch_names(type_, data.decoded.value))
+    return data.without_branch_names if isinstance(data, DecodedJson) and data.decoded.schema_type == "AVRO" else None
 
 
 class LenientDecoder:
@@ -70,12 +72,12 @@ class LenientDecoder:
             raise UnknownSchemaError(self._serde_or_cause)
         return self._serde_or_cause
 
-    def _describe(self, schema_id: SchemaId, source: Source, message: str | None) -> tuple[FieldType, bool]:
-        """Returns the type of decoded data, and whether it has Avro unions."""
+    def _describe(self, schema_id: SchemaId, source: Source, message: str | None) -> tuple[FieldType, set[bytes]]:
+        """Returns the type of decoded data, and how the JSON of each branch with a name begins."""
         from schemas.branches import find_unions
 
         type_ = self.serde.registry.schema(schema_id, source.subject).value_type(message)
-        return type_, any(find_unions(type_))
+        return type_, {b'{"%b":' % label.encode() for union in find_unions(type_) for label in union.members}
 
     @cached_property
     def _serde_or_cause(self) -> Serde | str:

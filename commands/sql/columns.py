@@ -90,7 +90,7 @@ class ColumnPlanner:
         if shape.counts_from_zero:
             self.warnings.append(
                 f"{path} is in a union or a recursive record, so a subscript counts from 0 and gives JSON. "
-                "list_extract(LIST, 1) gives the first element with its type"
+                "For a typed list, replace all its subscripts: list_extract(LIST, 1) is the first element"
             )
         if shape.is_opaque:
             return self._plan_json(path)

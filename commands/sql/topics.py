@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from typing import Any
 
+import duckdb
 import msgspec
 
 from admin.columns import Data, FetchedRecords
@@ -40,6 +41,7 @@ class TopicTable(Table):
         self._has_decoded_keys = False
         self._source = ""
         """The SQL of the stored rows, once they are published."""
+        self._partitions: set[int] = set()
         self.count = 0
 
     def add(self, records: FetchedRecords) -> None:
@@ -61,6 +63,7 @@ class TopicTable(Table):
         else:
             rows = [self._read_value(*each) for each in zip(values, headers, strict=True)]
             columns |= {name: [row[at] for row in rows] for at, name in enumerate(("_value", "is_object", "resolved"))}
+        self._partitions.add(records.partition.partition)
         self.store.add(columns)
         self.count += len(values)
 
@@ -81,17 +84,23 @@ class TopicTable(Table):
             yield f"{pluralize(count, part)} not decoded{cause}"
         if self._versions_error and len(self._resolutions) > 1:
             yield f"defaults and aliases are not applied, because the versions are unknown: {self._versions_error}"
-        if self._has_latest and self._has_decoded_keys and (count := self._count_repeated_keys()):
+        try:
+            yield from self._describe_split_keys() if self._has_latest else ()
+        except duckdb.OutOfMemoryException:  # The query itself may need less.
+            yield "--memory is too small to check whether keys differ only in their bytes or their partition"
+        yield from super().describe_problems()
+
+    def _describe_split_keys(self) -> Iterator[str]:
+        if self._has_decoded_keys and (count := self._count_repeated_keys()):
             yield (
                 f"latest has several rows for {pluralize(count, 'key')}. Their bytes differ, as with two versions of "
                 "a schema, so compaction keeps each of them too"
             )
-        if self._has_latest and (count := self._count_missed_tombstones()):
+        if (self._has_decoded_keys or len(self._partitions) > 1) and (count := self._count_missed_tombstones()):
             yield (
                 f"the tombstone of {pluralize(count, 'key')} has other key bytes or another partition than an earlier "
                 "record, so compaction keeps that record. latest has it too, if the bytes differ"
             )
-        yield from super().describe_problems()
 
     def _count_missed_tombstones(self) -> int:
         """Counts the keys that end with a tombstone, and still have a record for compaction."""

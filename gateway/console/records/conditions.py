@@ -79,7 +79,9 @@ class Condition:
             return False  # An exception for every plain key would double the time of a search.
         try:
             found = self._pick(self._decode(data))
-            if any(map(self._accepts, values_at(found, self._rest))) if self._rest else self._accepts(found):
+            if not self._rest:
+                return self._accepts(found)
+            if any(map(self._accepts, values_at(found, self._rest))):
                 return True
         except NOT_JSON:
             pass

@@ -16,21 +16,24 @@ from protocol.ids import TopicPartition
 
 LOOKAHEAD_OFFSETS: Final = 5000
 """The partitions share this many in the first step."""
+LOOKAHEAD_FETCHES: Final = 4
+"""With large records, the first step of a partition is only as long as this many fetches."""
 SAMPLE_OFFSETS: Final = 100
 
 
 def find_ends(client: Client, partitions: Collection[TopicPartition], until_ms: int) -> Offsets:
     """Raises ClientError."""
     ends, log_ends = offsets_since(client, partitions, until_ms)[0], offsets_at(client, partitions, LATEST)
-    moving, step = list(partitions), max(LOOKAHEAD_OFFSETS // max(len(partitions), 1), SAMPLE_OFFSETS)
+    most = max(LOOKAHEAD_OFFSETS // max(len(partitions), 1), SAMPLE_OFFSETS)
     with range_reader(client) as reader:
-        while moving:
-            ends |= {each: min(ends[each] + step, log_ends[each]) for each in moving}
-            samples = {each: range(ends[each], log_ends[each])[:SAMPLE_OFFSETS] for each in moving}
-            moving = [
-                part.partition
+        first_parts = reader.read_first_parts({each: range(ends[each], log_ends[each])[:most] for each in partitions})
+        steps = {part.partition: min(most, LOOKAHEAD_FETCHES * len(part.offsets)) for part in first_parts}
+        while steps:
+            ends |= {each: min(ends[each] + step, log_ends[each]) for each, step in steps.items()}
+            samples = {each: range(ends[each], log_ends[each])[:SAMPLE_OFFSETS] for each in steps}
+            steps = {
+                part.partition: 2 * steps[part.partition]
                 for part in reader.read_first_parts(samples)
                 if min((each.timestamp for each in part.records()), default=-1) < until_ms
-            ]
-            step *= 2
+            }
     return ends
