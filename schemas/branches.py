@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Set
 from itertools import permutations
 from typing import Any
 
@@ -10,16 +10,18 @@ from schemas.field_types import ELEMENT, FieldType, Kind
 
 
 def find_unions(root: FieldType) -> Iterator[FieldType]:
+    return (each for each in _walk(root) if each.find_branch)
+
+
+def _walk(root: FieldType) -> Iterator[FieldType]:
     """Yields nothing for another language than Avro."""
     pending, seen = [root], set()
     while pending:
         type_ = pending.pop()
-        if type_.find_branch:
+        if (type_.find_branch or type_.label) and not (type_.kind is Kind.RECORD and type_.label in seen):
             yield type_
-        elif not type_.label or (type_.kind is Kind.RECORD and type_.label in seen):
-            continue
-        seen.add(type_.label)
-        pending += type_.members.values()
+            seen.add(type_.label)
+            pending += type_.members.values()
 
 
 def remove_branch_names(type_: FieldType, value: Any) -> Any:
@@ -35,12 +37,20 @@ def remove_branch_names(type_: FieldType, value: Any) -> Any:
     return value
 
 
-def find_confusable_branches(root: FieldType) -> tuple[str, str] | None:
-    """Returns two records of a union, where an older version of the first can have just the fields of the second."""
-    for union in find_unions(root):
+def find_changed_branch(writer: FieldType, target: FieldType) -> tuple[str, str] | None:
+    """Returns a record of the writer's schema, and the other record that a union of the target takes its JSON for."""
+    written = {each.label: each.members.keys() for each in _walk(writer) if each.kind is Kind.RECORD}
+    for union in find_unions(target):
         records = [each for each in union.members.values() if each.kind is Kind.RECORD]
-        for larger, smaller in permutations(records, 2):
-            added = (field for name, field in larger.members.items() if name not in smaller.members)
-            if smaller.members.keys() < larger.members.keys() and not any(each.is_required for each in added):
-                return larger.label, smaller.label
+        for own, other in permutations(records, 2):
+            names = next((written[each] for each in (own.label, *own.label_aliases) if each in written), None)
+            # Of two records with the same fields, the JSON names the right one.
+            if names is not None and names != written.get(other.label) and _fit(other, names) > _fit(own, names):
+                return own.label, other.label
     return None
+
+
+def _fit(record: FieldType, names: Set[str]) -> int:
+    """Returns 2 if a record has exactly these fields, 1 if it needs defaults, and 0 if they do not fit."""
+    required = {name for name, each in record.members.items() if each.is_required}
+    return (required <= names <= record.members.keys()) + (names == record.members.keys())

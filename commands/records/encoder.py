@@ -21,7 +21,7 @@ from commands.schemas.locator import open_registry
 from commands.schemas.subjects import prefix_errors, register, version_of
 from commands.terminal.rows import warn
 from common.escaping import escape
-from schemas.branches import find_confusable_branches
+from schemas.branches import find_changed_branch, find_unions
 from schemas.field_types import FieldType, Kind
 
 
@@ -40,6 +40,19 @@ class PartEncoder(NamedTuple):
             )
         except ValueError as error:
             raise ClientError(str(error)) from None
+
+    def find_changed_branch(self, origin: str) -> tuple[str, str] | None:
+        """Compares the target with the versions of its own subject, and of that of the copied topic."""
+        registry, target = self.serde.registry, self.value_type()
+        if not any(find_unions(target)):
+            return None
+        for subject in filter(None, dict.fromkeys([Source(origin, self.part).subject, self.target.subject])):
+            with suppress(ClientError):  # The topic may be that of another cluster.
+                for number in registry.versions(subject, deleted=True):
+                    writer = registry.schema(registry.version(subject, number, deleted=True).id, subject)
+                    if pair := find_changed_branch(writer.value_type(), target):
+                        return pair
+        return None
 
     def encode(self, data: bytes, headers: Headers) -> tuple[bytes, Headers]:
         try:
@@ -67,7 +80,7 @@ class RecordEncoder:
         """Skips blank lines and keeps nulls. Raises ClientError at the first record that does not match its schema."""
         for number, record in enumerate(records, 1):
             if number == 1 and record.topic is not None:
-                self._warn_about_copy()
+                self._warn_about_copy(record.topic)
             key, value, part = record.key, record.value, "key"
             headers: Headers = record.headers
             if self.value and not key and value is not None and not value.strip():
@@ -82,12 +95,12 @@ class RecordEncoder:
                 raise ClientError(f"{record.place(number)}: its {part} does not match the schema: {error}") from None
             yield record._replace(key=key, value=value, headers=list(headers))
 
-    def _warn_about_copy(self) -> None:
+    def _warn_about_copy(self, origin: str) -> None:
         """A decoded record names its branch only if that is ambiguous in its own version of the schema."""
         for part in filter(None, (self.key, self.value)):
-            if pair := find_confusable_branches(part.value_type()):
+            if pair := part.find_changed_branch(origin):
                 warn(
-                    f"a {part.part} that an older schema wrote as {pair[0]} becomes {pair[1]} if it has just those "
+                    f"a {part.part} that an older schema wrote as {pair[0]} becomes {pair[1]}, which has those "
                     "fields. A copy of the stored bytes, without --decode and --encode, keeps every branch"
                 )
 

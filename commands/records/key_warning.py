@@ -128,10 +128,10 @@ class KeyWarning:
             _warn_of_plain_key(keys, "have", form.options(keys.subject))
         elif latest_id is not None:
             _warn_of_plain_key(keys, "have", f"--key-subject {keys.subject}")
-        elif origin and origin != keys.topic and self._has_decoded_input:
+        elif origin and origin != keys.topic:
             original = Source(origin, "key")
             with suppress(ClientError):
-                if self._find_latest_id(original.subject) is not None:
+                if self._may_have_registry and self._find_latest_id(original.subject) is not None:
                     _warn_of_plain_key(original, "have", f"--key-subject {original.subject}")
 
     def _check_key_with_header(self, keys: Source, record: ProducerRecord) -> None:
@@ -144,10 +144,13 @@ class KeyWarning:
         stored = (each for place in (EARLIEST, LATEST) for each in self._read_keyed_records(keys.topic, place))
         forms = {_KeyForm.of(each) for each in stored if each.value and names_schema(each.key, each.headers, "key")}
         if others := sorted(each.options(keys.subject) for each in forms - {_KeyForm.of(record)}):
-            warn(
-                f"some keys of {keys.topic} name their schema in other bytes, so these records do not replace them. "
-                f"To replace or delete them, write also with {', and with '.join(others[:5])}"
+            options = " or ".join(others[:5])
+            remedy = (
+                f"To delete such a key, write its tombstone also with {options}"
+                if record.value is None
+                else f"If applications still write that form, delete the keys just written, and use {options} instead"
             )
+            warn(f"some keys of {keys.topic} name their schema in other bytes, and so count as other keys. {remedy}")
 
     def _find_error(self, keys: Source, record: Record | ProducerRecord) -> SerializationError | None:
         found = self._decoder.decode(record.key, keys, record.headers)

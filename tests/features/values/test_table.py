@@ -97,6 +97,8 @@ def test_a_tombstone_with_a_newer_key_schema_names_the_older_id(tools, registry)
     fill_plainly(tools, topic, [old])
     tools.run("produce", topic, "", "-Z", "-k", format.data[0].text, "--key-subject", f"{topic}-key")
     assert tools.warnings.endswith(f"also with --key-schema-id {int.from_bytes(old['key'][:5])}\n")
+    tools.run("produce", topic, "update", "-k", format.data[0].text, "--key-subject", f"{topic}-key")
+    assert tools.warnings.endswith(" instead\n")
 
 
 def test_a_decoded_copy_warns_of_keys_that_contradict_their_header(tools, registry):
@@ -147,6 +149,8 @@ def test_a_decoded_copy_warns_if_branches_or_keys_can_change(tools, registry):
     lines = tools.run("consume", topic, "-e", "--decode", "-f", "json")
     tools.produce_lines(tools.new_topic(), lines, "--subject", f"{topic}-value")
     assert "as Created becomes Deleted" in tools.warnings and f"add --key-subject {topic}-key" in tools.warnings
+    tools.produce_lines(tools.new_topic(), lines)
+    assert f"add --key-subject {topic}-key" in tools.warnings
     tools.run("consume", topic, "-e", "-f", "csv")
     assert "only with --key-subject" in tools.warnings
 
@@ -166,3 +170,14 @@ def test_a_tombstone_in_another_partition_gets_warnings(tools):
         assert ("add -X partitioner=consistent_random" in tools.warnings) == is_missed
         tools.run("sql", f"from latest.{topic}")
         assert ("the tombstone of 1 key" in tools.warnings) == is_missed
+
+
+@pytest.mark.parametrize("has_older_version", [False, True])
+def test_only_a_real_older_version_gives_a_warning_of_changed_branches(tools, registry, has_older_version):
+    note = {"name": "note", "type": "string", "default": ""}
+    versions = [[record("Created", note, id="int")]] * has_older_version
+    versions.append([record("Created", id="int"), record("Noted", note, id="int")])
+    topic, format = tools.new_topic(), Format("avro", [datum_of(each, {"id": 1}) for each in versions])
+    fill_plainly(tools, topic, serialize_all(registry, topic, format))
+    tools.produce_lines(topic, tools.run("consume", topic, "-e", "--decode", "-f", "json"), "--encode")
+    assert re.findall(r"as (\w+) becomes (\w+)", tools.warnings) == [("Created", "Noted")] * has_older_version
