@@ -14,6 +14,7 @@ import pytest
 
 from bench.churn_load import EXPIRY_S, SETTINGS, ChurnLoad
 from broker.environment.local_compactor import LocalCompactor
+from broker.series import history
 from tests.faults.simulation.loop import VirtualLoop
 from tests.faults.simulation.network import Network
 from tests.support.memory_files import MemoryFile, MemoryFiles
@@ -86,6 +87,9 @@ def count_cyclic_garbage() -> Counter[str]:
 
 def test_churn_leaves_nothing_behind(monkeypatch):
     monkeypatch.setattr("broker.metadata.topics_delta.DELETED_TOPICS_MAX", ROUNDS)  # The first run reaches this limit.
+    for limit in ("TOPICS_MAX", "GROUPS_MAX"):  # It fills the time series too, which would otherwise take a week.
+        monkeypatch.setattr(history, limit, ROUNDS // 4)
+    monkeypatch.setattr(history, "POINTS_KEPT", dict.fromkeys(history.POINTS_KEPT, 1))
     cluster = VirtualCluster(1, SETTINGS)
     (machine,) = cluster.machines
 
