@@ -134,8 +134,10 @@ class Executor:
 
     @contextmanager
     def _cleanup(self) -> Iterator[None]:
+        unused = self._client.clone()
+
         def give_up() -> None:
-            self._client.close()  # A response to an abandoned request may still arrive.
+            self._client = unused
             self._say(
                 "Stopped. The cluster finishes the moves that have begun, under their throttle. Run this command again "
                 f"to continue, or `{command('cluster', 'reassign', '--cancel')}` to undo those moves."

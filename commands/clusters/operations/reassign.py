@@ -125,12 +125,13 @@ def _warn_of_held_up_writes(client: Client, moves: Moves) -> None:
 
 def _start_moves(client: Client, moves: Moves, rate: int | None, attempts: Attempts) -> Collection[TopicPartition]:
     """Starts the moves, and returns the rejected ones. If nothing moves, no throttle remains."""
+    unused = client.clone()
 
     def give_up() -> None:
-        client.close()  # A response to an abandoned request may still arrive.
-        if moves.keys() & reassignments(client).keys():
-            _print_resume_hint()
-        _end_throttles(client, attempts, {})
+        with unused.clone() as own:  # Ctrl-C can also interrupt this function.
+            if moves.keys() & reassignments(own).keys():
+                _print_resume_hint()
+            _end_throttles(own, attempts, {})
 
     try:
         with cleanup_on_interrupt(give_up):

@@ -11,6 +11,7 @@ from __future__ import annotations
 import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -32,6 +33,7 @@ from client.topics import Partition, describe_topics
 from commands.terminal.progress import is_watched, progress
 from commands.terminal.rows import Row
 from common.escaping import escape
+from common.interrupts import cleanup_on_interrupt
 from common.quantities import size_text
 from protocol.extensions.recopy_call import RecopyLog, RecopyReply, RecopyState
 from protocol.ids import TopicPartition, Uuid
@@ -142,8 +144,9 @@ def _discard_logs(client: Client, work: PartitionWork) -> None:
         file=sys.stderr,
     )
     try:
-        _assign(client, name, remaining)
-        _wait_for(client, are_deleted, f"the old log of {describe_brokers(work.discarded)} is not deleted yet")
+        with cleanup_on_interrupt(partial(_assign, client.clone(), name, work.plan.order)):
+            _assign(client, name, remaining)
+            _wait_for(client, are_deleted, f"the old log of {describe_brokers(work.discarded)} is not deleted yet")
     except BaseException:
         _assign(client, name, work.plan.order)
         raise

@@ -1,5 +1,6 @@
 """Calls that run side by side share round trips, and keep their own retries, limits and errors."""
 
+import signal
 import threading
 from collections import Counter
 from contextlib import ExitStack, contextmanager
@@ -99,3 +100,26 @@ def test_each_call_has_its_own_timeout_and_retries_do_not_extend_it():
 
         client.map_by_key(give_up, [20, 30])
         assert client.api_timeout_s == DEADLINE_S
+
+
+def test_a_signal_handler_can_use_a_clone_while_a_batch_waits():
+    is_handled, answers = threading.Event(), []
+
+    def interrupt(name):
+        if name == "first":
+            signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
+            is_handled.wait(DEADLINE_S)
+        return 0
+
+    def clean_up(*_):
+        with client.clone() as own:
+            answers.extend(own.map(partial(ask, own, other), "ab"))
+        is_handled.set()
+
+    before = signal.signal(signal.SIGUSR1, clean_up)
+    try:
+        with brokers(interrupt, count=2) as (client, [address, other]):
+            answers.extend(client.map(partial(ask, client, address), ["first", "second"]))
+    finally:
+        signal.signal(signal.SIGUSR1, before)
+    assert answers == ["a", "b", "first", "second"]
