@@ -101,6 +101,15 @@ DIFFERENCES: tuple[Difference, ...] = (
         unshown="the cases restart no broker; tests/unit/storage/test_producer_expiry.py does",
     ),
     Difference(
+        "Produce",
+        "^$",
+        "^$",
+        "A producer may [skip sequence numbers once](compatibility.md#inactive-producers) if the replica has copied a "
+        "compacted part of the log after its last batch.",
+        "Apache Kafka accepts that only once the timestamp of that batch has expired.",
+        unshown="the cases copy no compacted log; tests/unit/storage/test_producer_gaps.py does",
+    ),
+    Difference(
         "every API",
         "",
         r"DescribeProducers .*\.last_timestamp$",

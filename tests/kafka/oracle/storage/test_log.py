@@ -98,7 +98,7 @@ class Pair:
         for path in (self.ours_path, self.theirs_path):
             path.mkdir(parents=True)
         self.ours = open_ours(self.ours_path)
-        self.epoch = 0
+        self.epoch = self.gap_end = 0
         self.clock = NOW
         kafka.open(self.theirs_path, SETTINGS)
 
@@ -119,7 +119,10 @@ class Pair:
         self.clock += rng.choice((0, 1, 5, -3))
         producer_id = rng.choice((-1, -1, 1, 2, 3))
         transactional = producer_id > 1 and rng.random() < 0.8
-        sequence = next_sequence(self.ours, producer_id) + (rng.random() < 0.05)
+        # Unlike in Kafka, a producer may skip ahead after a copied gap; see docs/compatibility.md.
+        entry = self.ours.producer_state.producers.get(producer_id)
+        may_skip = entry and entry.current_txn_first_offset is None and entry.last_data_offset < self.gap_end
+        sequence = next_sequence(self.ours, producer_id) + (rng.random() < 0.05 and not may_skip)
         data = batch(
             rng.randint(1, 5),
             timestamp=self.clock,
@@ -172,6 +175,8 @@ class Pair:
     def replicate(self) -> None:
         """As a follower, with a gap as compaction leaves it."""
         offset = self.ours.log_end_offset + self.rng.choice((0, 0, 3))
+        if offset > self.ours.log_end_offset:
+            self.gap_end = max(self.gap_end, offset)
         data = batch(2, offset=offset, leader_epoch=self.epoch, timestamp=self.clock)
         data += batch(1, offset=offset + 2, leader_epoch=self.epoch, timestamp=self.clock)
         self.append_data(
