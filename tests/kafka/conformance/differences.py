@@ -104,7 +104,7 @@ DIFFERENCES: tuple[Difference, ...] = (
         "Produce",
         "^$",
         "^$",
-        "A producer may [skip sequence numbers once](compatibility.md#inactive-producers) if the replica has copied a "
+        "A producer may [skip sequence numbers once](nodes.md#when-a-producer-expires) if the replica has copied a "
         "compacted part of the log after its last batch.",
         "Apache Kafka accepts that only once the timestamp of that batch has expired.",
         unshown="the cases copy no compacted log; tests/unit/storage/test_producer_gaps.py does",
