@@ -579,7 +579,7 @@ class FetcherStateMachine:
         if state.lag or state.had_backlog:
             size = self._sizes.backlog_bytes(state.replica.topic_partition.topic, len(self) if state.lag else 1)
         elif state.lag is None and not state.is_awaited and state.unconfirmed is None:
-            size = self._sizes.first_bytes
+            size = self._sizes.first_bytes(len(self._lagging) or 1)
         else:
             size = self._sizes.in_sync_bytes
         # More than a segment holds could not be appended at once.

@@ -106,6 +106,19 @@ def test_a_busy_partition_joins_the_isr_while_others_are_still_copied():
     cluster.run(test)
 
 
+def test_the_first_fetch_of_many_new_replicas_delays_no_write():
+    cluster = DistantCluster(2, {})
+
+    async def test():
+        await cluster.create("live", [1, 2])
+        await cluster.fill([[4000] * 5] * 100)
+        cluster.move_away(cluster.nodes[2].host, 0.025, 2)
+        await cluster.add_replica(2)
+        assert await cluster.longest_write_s("live", size=10, pause_s=0.1, until=cluster.is_copied) < 0.3
+
+    cluster.run(test)
+
+
 def test_a_leader_that_falls_silent_inside_a_response_is_given_up_after_the_timeout():
     cluster = DistantCluster(2, {"replica.socket.timeout.ms": "3000"})
 

@@ -94,7 +94,7 @@ class FakeReplica:
 
 def made(*replicas: FakeReplica, leader_epoch: int = 5) -> FetcherStateMachine:
     sizes = FetchSizes(MAX_BYTES, MAX_BYTES, lambda _: False)
-    sizes.first_bytes = MAX_BYTES  # A new size would be a change to list.
+    sizes.first_bytes = lambda _: MAX_BYTES  # A new size would be a change to list.
     fetcher = FetcherStateMachine(sizes, BACKOFF_MAX_S)
     for replica in replicas:
         assert fetcher.add(replica, leader_epoch)
