@@ -8,7 +8,19 @@ import pytest
 
 from broker.metadata.image import ResourceType
 from common.tcp_info import read_tcp_info
-from tests.faults.simulation.distant_cluster import CONSUMER_HOST, DistantCluster, DistantConsumer
+from protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
+from protocol.messages.share_fetch import ShareFetchRequest, ShareFetchResponse
+from protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse
+from tests.faults.simulation.distant_cluster import (
+    BACKLOG,
+    CONSUMER_HOST,
+    MBIT,
+    REQUEST_TIMEOUT_S,
+    DistantCluster,
+    DistantConsumer,
+)
+from tests.faults.simulation.loop import Life
+from tests.faults.simulation.workers import GROUP_RESOURCE
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="TCP_INFO needs Linux")
@@ -76,3 +88,37 @@ def test_the_kernel_has_the_fields_where_they_are_read():
             wait_until(lambda: read_tcp_info(accepted).acked_bytes == 5000)
             assert read_tcp_info(accepted).round_trip_s > 0
         assert read_tcp_info(accepted) is None
+
+
+def test_a_queues_worker_gets_small_responses_from_every_partition():
+    cluster, sizes, served = DistantCluster(1, {}), [], set()
+
+    async def work():
+        client = await cluster.connect(cluster.nodes[1])
+        topic_id = cluster.nodes[1].node.broker.replicas.find(BACKLOG, 0).topic_id
+        partitions = [ShareFetchRequest.FetchPartition(partition_index=each) for each in cluster.numbers]
+        request = ShareFetchRequest(group_id="jobs", member_id="far", max_wait_ms=500, min_bytes=1, max_records=500)
+        request.topics = [ShareFetchRequest.FetchTopic(topic_id=topic_id, partitions=partitions)]
+        request.max_bytes, request.batch_size = 50 << 20, 500
+        while len(served) < len(partitions):
+            async with asyncio.timeout(REQUEST_TIMEOUT_S):
+                response = await client.ask(request, 1, ShareFetchResponse)
+            assert not response.error_code
+            request.share_session_epoch += 1
+            if found := [each for topic in response.responses for each in topic.partitions if each.records]:
+                served.update(each.partition_index for each in found)
+                sizes.append(sum(len(each.records) for each in found))
+
+    async def test():
+        await cluster.fill([[100_000] * 10] * 3)
+        await cluster.configure(GROUP_RESOURCE, "jobs", {"share.auto.offset.reset": "earliest"})
+        await cluster.ask(FindCoordinatorRequest(key="jobs"), 3, FindCoordinatorResponse)
+        await asyncio.sleep(2)
+        joining = ShareGroupHeartbeatRequest(group_id="jobs", member_id="far", subscribed_topic_names=[BACKLOG])
+        assert not (await cluster.ask(joining, 1, ShareGroupHeartbeatResponse)).error_code
+        await asyncio.sleep(5)
+        cluster.move_away(CONSUMER_HOST, 0.1, 1)
+        await asyncio.wait_for(cluster.loop.live(Life("worker", CONSUMER_HOST), work()), 120)
+        assert len(sizes) <= 4 and max(sizes) < 3 * MBIT, sizes
+
+    cluster.run(test)
