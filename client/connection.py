@@ -1,6 +1,6 @@
 """A blocking connection to one node. It negotiates API versions on opening, and gets responses in request order.
 
-Every step has a deadline and raises TimeoutError after it. After the login, the deadline moves while bytes advance.
+Every step has a deadline and raises TimeoutError after it. The owner may let deadlines move while bytes advance.
 After any error the connection is unusable, because responses can no longer be matched to requests. It authenticates
 again before its SASL session expires (KIP-368), and notes how long the node throttles it (KIP-219). Counterpart:
 NetworkClient, for one node.
@@ -81,9 +81,10 @@ class Connection:
         security: Outgoing = OPEN,
         current_security: Callable[[], Outgoing] | None = None,
         connected: socket.socket | None = None,
+        login_until: float | None = None,
     ) -> None:
         """`current_security` returns the credentials for a re-authentication, if they can change. A `connected` socket
-        is used instead of the address."""
+        is used instead of the address. With `login_until`, each completed step moves `until`, up to that time."""
         self._current_security = current_security or (lambda: security)
         self._session_due_s = math.inf
         self._reauthenticated_s = -math.inf
@@ -103,20 +104,24 @@ class Connection:
         self._acked_bytes: int | None = None
         """While a large request is on its way, the bytes that the node's kernel has acknowledged."""
         self.peer_certificate: bytes | None = None
+        deadline = Deadline(clock, until, is_fixed=login_until is None, latest_s=login_until or until)
         self._socket = connected or open_connection(self.address, lambda: self._left(until))
         try:
+            deadline.on_progress()
             context = security.tls()
             if context is not None:
-                self._secure(context, until)
-            self.versions = self._first_response(until)
+                self._secure(context, deadline.until_s)
+                deadline.on_progress()
+            self.versions = self._first_response(deadline)
             self._ranges = ranges_of(self.versions)
             client = security.sasl(address.host)
             if client is not None:
                 self._is_authenticated = True
-                self._authenticate(client, until)
+                self._authenticate(client, deadline)
         except BaseException:
             self.close()
             raise
+        self.transfer_s = deadline.until_s - until
 
     def ask(self, request: Message, until: float, newest: int | None = None, oldest: int = 0) -> Message:
         """Sends a request in the newest common version from `oldest` to `newest`, and returns the response.
@@ -210,14 +215,15 @@ class Connection:
         except ssl.SSLError as error:
             raise HandshakeError(describe_handshake_error(error, is_server=False)) from None
 
-    def _authenticate(self, client: SaslClient, until: float) -> None:
+    def _authenticate(self, client: SaslClient, deadline: Deadline) -> None:
         from credentials.login import login
 
         self._session_due_s, began_s = math.inf, self._clock()
         steps = login(client)
         request = next(steps)
         while True:
-            response = self.ask(request, until)
+            response = self.ask(request, deadline.until_s)
+            deadline.on_progress()
             try:
                 request = steps.send(response)
             except StopIteration as end:
@@ -232,15 +238,15 @@ class Connection:
         try:
             client = self._current_security().sasl(self.address.host)
             assert client is not None
-            self._authenticate(client, until)
+            self._authenticate(client, Deadline(self._clock, until, is_fixed=True))
         except AuthenticationError as error:
             # A session cannot change its mechanism or its user. A new connection can, or else reports the refusal.
             raise ConnectionError(f"the re-authentication has failed: {error}") from None
         self._reauthenticated_s = self._clock()
 
-    def _first_response(self, until: float) -> ApiVersionsResponse:
+    def _first_response(self, deadline: Deadline) -> ApiVersionsResponse:
         try:
-            return self._negotiate_versions(until)
+            return self._negotiate_versions(deadline)
         except ssl.SSLError as error:
             # A server's rejection of our certificate only shows here.
             from credentials.handshakes import describe_handshake_error
@@ -252,11 +258,13 @@ class Connection:
             wants = "wants TLS (security.protocol=SSL or SASL_SSL)"
             raise ConnectionError(f"{_CLOSED}: it probably {wants}") from None
 
-    def _negotiate_versions(self, until: float) -> ApiVersionsResponse:
+    def _negotiate_versions(self, deadline: Deadline) -> ApiVersionsResponse:
         request = first_request()
-        response = self._ask(request, NEWEST_API_VERSIONS, until)
+        response = self._ask(request, NEWEST_API_VERSIONS, deadline.until_s)
+        deadline.on_progress()
         if wants_oldest(response):
-            response = self._ask(request, OLDEST_API_VERSIONS, until)
+            response = self._ask(request, OLDEST_API_VERSIONS, deadline.until_s)
+            deadline.on_progress()
         return agreement(response)
 
     def send(self, request: Message, until: float, newest: int | None = None) -> InFlightRequest:

@@ -29,7 +29,7 @@ class Settings(NamedTuple):
     setup_timeout_s: float = 10.0
     """The longest timeout of one connection attempt."""
     first_setup_timeout_s: float = math.inf
-    """A shorter timeout for an address's first attempt. As in Java, it doubles after each failure."""
+    """A shorter timeout for each step of an address's first attempt. As in Java, it doubles after each failure."""
     keeps_trying: bool = False
     """Whether the caller retries by itself, so that the first connection attempt may be short."""
     backoff_s: float = 0.1

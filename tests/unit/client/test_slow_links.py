@@ -1,6 +1,7 @@
 """A request fails after silence, and not while its bytes advance."""
 
 import math
+import socket
 import sys
 from contextlib import contextmanager
 
@@ -11,8 +12,10 @@ from client.client import Client
 from client.errors import UnreachableError
 from client.settings import settings_of
 from common.tcp_info import TCP_INFO_FIELDS
-from protocol.apis import METADATA
+from protocol.apis import METADATA, SASL_AUTHENTICATE, SASL_HANDSHAKE
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
+from protocol.messages.sasl_authenticate import SaslAuthenticateRequest, SaslAuthenticateResponse
+from protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
 from tests.support.waiting import DEADLINE_S
 from tests.unit.client.scripted_broker import ScriptedBroker
 
@@ -93,3 +96,83 @@ def test_the_users_limit_for_a_call_holds():
     with slow_client({"default.api.timeout.ms": "20000"}) as (client, link), pytest.raises(UnreachableError):
         client.retry(lambda: client.ask(SMALL, MetadataResponse))
     assert link.now_s == 20
+
+
+LOGIN = {
+    "security.protocol": "SASL_PLAINTEXT",
+    "sasl.mechanism": "PLAIN",
+    "sasl.jaas.config": 'org.apache.kafka.common.security.plain.PlainLoginModule required username="a" password="b";',
+    "socket.connection.setup.timeout.ms": "2000",
+}
+"""The timeout is that of the files of `barnabas client`."""
+
+
+class DistantSocket:
+    """Each response takes `step_s` on its own clock. A login has four, because ApiVersions is asked twice."""
+
+    def __init__(self, step_s):
+        self.now_s, self.connections, self._step_s = 0, 0, step_s
+
+    def open(self, address, _):
+        self.connections += 1
+        self._real = socket.create_connection(address, DEADLINE_S)
+        return self
+
+    def __getattr__(self, name):
+        return getattr(self._real, name)
+
+    def settimeout(self, seconds):
+        self._timeout_s = seconds
+
+    def send(self, data):
+        self._due_s = self.now_s + self._step_s
+        return self._real.send(data)
+
+    def recv(self, size):
+        if self._due_s > self.now_s + self._timeout_s:
+            self.now_s += self._timeout_s
+            raise TimeoutError
+        self.now_s = self._due_s
+        return self._real.recv(size)
+
+
+@contextmanager
+def distant_client(monkeypatch, step_s, properties=LOGIN):
+    link = DistantSocket(step_s)
+    monkeypatch.setattr("client.connection.open_connection", link.open)
+    responses = {
+        SaslHandshakeRequest: SaslHandshakeResponse(mechanisms=["PLAIN"]),
+        SaslAuthenticateRequest: SaslAuthenticateResponse(),
+        MetadataRequest: MetadataResponse(),
+    }
+    apis = {METADATA: 9, SASL_HANDSHAKE: 1, SASL_AUTHENTICATE: 1}
+    with ScriptedBroker(apis, lambda request: responses[type(request)]).running() as broker:
+        address = Address("127.0.0.1", broker.port)
+        with Client([address], settings_of(properties), clock=lambda: link.now_s) as client:
+            yield client, link
+
+
+@pytest.mark.parametrize("calls", [1, 2])
+def test_a_login_whose_steps_advance_outlasts_the_timeouts_for_silence(monkeypatch, calls):
+    with distant_client(monkeypatch, 1.5) as (client, link), client.timeout(5):
+
+        def ask_twice():
+            return [client.ask(SMALL, MetadataResponse) for _ in range(2)]
+
+        assert len(list(client.map(client.retry, [ask_twice] * calls))) == calls
+    assert link.connections == 1 and link.now_s == 1.5 * (4 + 2)
+
+
+@pytest.mark.parametrize(("step_s", "failed_s"), [(math.inf, 3), (2.9, 10)], ids=["silence", "the whole login"])
+def test_a_login_keeps_its_limits(monkeypatch, step_s, failed_s):
+    properties = LOGIN | {"socket.connection.setup.timeout.ms": "3000"}
+    with distant_client(monkeypatch, step_s, properties) as (client, link), pytest.raises(UnreachableError):
+        client.ask(SMALL, MetadataResponse)
+    assert link.now_s == pytest.approx(failed_s)
+
+
+def test_the_users_limit_for_a_call_includes_the_login(monkeypatch):
+    properties = LOGIN | {"default.api.timeout.ms": "7000"}
+    with distant_client(monkeypatch, 1.5, properties) as (client, link), pytest.raises(UnreachableError):
+        client.retry(lambda: client.ask(SMALL, MetadataResponse))
+    assert link.now_s == pytest.approx(7)
