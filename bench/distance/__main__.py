@@ -1,4 +1,4 @@
-"""Measures distant clients, replicas and commands on three generated nodes, beside plain TCP.
+"""Measures distant clients, replicas and commands on three generated nodes, beside plain TCP and Apache Kafka.
 
 It needs root, `ip`, /dev/net/tun, Java, and 2 GB in /dev/shm: the nodes sync to memory, so that no disk is measured.
 """
@@ -10,14 +10,21 @@ import sys
 import tempfile
 from contextlib import ExitStack
 from pathlib import Path
+from typing import Final
 
 from bench.distance.cluster import Cluster
 from bench.distance.page import COLUMNS, DATA, NAME, section
 from bench.distance.rows import ROWS, measure_tcp
 from bench.results import Conditions, Results
 
+_BUFFERS: Final = ("socket.send.buffer.bytes", "socket.receive.buffer.bytes", "replica.socket.receive.buffer.bytes")
+KAFKA_SETTINGS: Final = {"kafka": "", "kafka-tuned": "\n".join(f"{key}=-1" for key in _BUFFERS)}
+
 
 def measure_column(cluster: Cluster, column: str, rows: list[str], rounds: int) -> dict[str, list[float]]:
+    if column in KAFKA_SETTINGS:
+        cluster.switch_to_kafka(KAFKA_SETTINGS[column])
+        rows = [each for each in rows if each != "commands"]
     if column != "tcp":
         cluster.warm_up()
     measured: dict[str, list[float]] = {}

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
 from bench.client import Client as JavaClient
 from bench.distance.sites import use_usual_tcp
-from bench.stall_hosts import is_in_sync, set_up_hosts
+from bench.stall_hosts import KafkaOnHost, is_in_sync, set_up_hosts
 from client.elections import elect_leaders, find_led_by_others
 from client.groups import commit
 from client.reassignments import reassign
@@ -20,6 +21,7 @@ from commands.setup.members import connect_with_key
 from protocol.ids import TopicPartition
 from tests.features.setup.network_hosts import network_hosts
 from tests.features.setup.nodes import FolderNode
+from tests.support.apache_kafka import MEASURED
 from tests.support.host_faults import REPLICATION_PORT
 from tests.support.waiting import wait_until
 
@@ -50,6 +52,8 @@ class Cluster:
         """Its commands run on the clients' host."""
         self._java = JavaClient(directory, "DistantClient")
         stack.callback(self._java.close)
+        self._kafkas: list[KafkaOnHost] = []
+        stack.callback(lambda: [each.kill() for each in self._kafkas])
         self._fill()
 
     def _fill(self) -> None:
@@ -73,6 +77,21 @@ class Cluster:
     def run_java(self, job: str, topic: str, amount: float = 0) -> float:
         return self._java.do(job, str(self._directory / APPLICATION / "java.properties"), topic, amount)["value"]
 
+    def switch_to_kafka(self, settings: str) -> None:
+        """Apache Kafka starts on the nodes' files, and does not sync."""
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(lambda each: each.run("service", "stop"), self._hosts))
+        for each in self._kafkas:
+            each.kill()
+        for host in self._hosts:
+            kept = [each for each in host.file.read_text().splitlines() if not each.startswith("log.flush")]
+            host.file.write_text("\n".join([*kept, settings, ""]))
+        self._kafkas = [KafkaOnHost(each, [*MEASURED, "-Xmx512m"]) for each in self._hosts]
+        for each in self._kafkas:
+            each.spawn()
+        for each in self._kafkas:
+            each.await_ready()
+
     def warm_up(self) -> None:
         self.settle()
         with self.copying(LONG):
@@ -95,6 +114,8 @@ class Cluster:
         assert not reassign(self._admin, dict.fromkeys(_partitions(topic), (1, 3)))
         wait_until(lambda: self.copied_bytes(topic), "the copy begins")
         yield
+        # Apache Kafka never completes a reassignment that replaces one whose new replica is still being copied.
+        reassign(self._admin, dict.fromkeys(_partitions(topic)))
         assert not reassign(self._admin, dict.fromkeys(_partitions(topic), (1,)))
 
     def copied_bytes(self, topic: str) -> int:

@@ -14,6 +14,8 @@ NAME: Final = "distance"
 COLUMNS: Final = {
     "tcp": "one TCP connection",
     "barnabas": "Barnabas",
+    "kafka": "Apache Kafka {}",
+    "kafka-tuned": "Kafka, with its socket buffers at -1",
 }
 
 
@@ -21,7 +23,7 @@ def section(results: Results) -> Section:
     if NAME not in results:
         return Section(PAGE, NAME, NOT_MEASURED)
     measured, conditions = results.measured(NAME), results.conditions(NAME)
-    titles = " | ".join(COLUMNS[each] for each in measured)
+    titles = " | ".join(COLUMNS[each].format(conditions.kafka) for each in measured)
     lines = [f"| | {titles} |", "|---|" + "---:|" * len(measured)]
     for figure in max(measured.values(), key=len):
         cells = (median_and_spread(each[figure]) if figure in each else "" for each in measured.values())
