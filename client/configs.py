@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from client.client import ANYONE, CONTROLLER, Client
@@ -66,6 +66,18 @@ def describe_configs(
         return found
 
     return client.retry(attempt)
+
+
+def describe_broker_configs(
+    client: Client, brokers: Collection[int], *, keys: Sequence[str] | None = None, synonyms: bool = False
+) -> dict[int, list[Entry]]:
+    """Asks all brokers at once, each for its own settings."""
+
+    def describe(broker: int) -> list[Entry]:
+        resource = Resource(BROKER, str(broker))
+        return describe_configs(client, [resource], keys=keys, synonyms=synonyms)[resource]
+
+    return client.map_by_key(describe, brokers)
 
 
 def _names(resource: Resource) -> dict[str, str]:

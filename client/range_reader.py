@@ -81,11 +81,14 @@ class RangeReader:
         self._reader.add({partition: offsets.start for partition, offsets in self._remaining.items()})
         progress_s = time.monotonic()
         while self._remaining:
+            discarded_bytes = self._reader.discarded_bytes
             for fetched in self._reader.read(0.5):
                 if fetched.partition in self._remaining and (part := self._part_of(fetched)).offsets:
                     self._advance(part)
                     yield part
                     self._cause, progress_s = "", time.monotonic()
+            if self._reader.discarded_bytes > discarded_bytes:  # The next fetch had to wait for that transfer.
+                progress_s = time.monotonic()
             if self._remaining and time.monotonic() - progress_s > self._timeout_s:
                 cause = self._cause or "its leader does not respond"
                 raise UnreachableError(f"{next(iter(self._remaining))} cannot be read: {cause}")

@@ -106,6 +106,8 @@ class Reader:
         self._missing: dict[str, float] = {}
         """Since when each topic has been unknown."""
         self._looks_next = 0.0
+        self.discarded_bytes = 0
+        """The size of the records that have arrived after their partition was dropped or moved."""
 
     def add(self, positions: Mapping[TopicPartition, int], epochs: Mapping[TopicPartition, int] | None = None) -> None:
         """Adds partitions or seeks in them: to offsets, EARLIEST or LATEST.
@@ -392,6 +394,8 @@ class Reader:
                     found += self._handle_partition(partition, start, each, broker)
                     if not each.error_code and not each.records and start < self._end_of(each):
                         withheld = partition
+                elif isinstance(each.records, bytes | bytearray | memoryview):
+                    self.discarded_bytes += len(each.records)
         if any(each.data for each in found):
             link.wait_ms, withheld = 0, None
         self._report_wait(link, withheld)

@@ -91,6 +91,14 @@ def test_an_error_is_raised_in_its_place(names):
         assert ask(client, address, "later") == "later"
 
 
+def test_a_refusal_can_take_the_place_of_its_result():
+    with brokers(lambda name: ErrorCode.TOPIC_AUTHORIZATION_FAILED * (name == "denied")) as (client, [address]):
+        names = ["denied", "good"]
+        outcomes = client.map_outcomes(partial(ask, client, address), names)
+        assert list(outcomes) == names and isinstance(outcomes["denied"], RefusedError)
+        assert client.map_successes(partial(ask, client, address), names) == {"good": "good"}
+
+
 def test_each_call_has_its_own_timeout_and_retries_do_not_extend_it():
     with brokers(lambda _: ErrorCode.LEADER_NOT_AVAILABLE) as (client, [address]):
 

@@ -7,11 +7,13 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
+from types import SimpleNamespace
 
 import pytest
 
 from client.addresses import Address
 from client.client import Client
+from client.connection import Connection
 from client.errors import ThrottledError, UnreachableError
 from client.offsets import EARLIEST, LATEST
 from client.range_reader import Missing, RangeReader
@@ -325,6 +327,29 @@ def test_a_range_that_stays_withheld_is_an_error(cluster):
     error = pytest.raises(UnreachableError, match="t-0 cannot be read")
     with Client([cluster.address]) as client, RangeReader(client, FetchConfig(), 0.1) as reader, error:
         list(reader.read({A: range(2)}))
+
+
+def test_a_slow_response_for_a_dropped_range_is_no_silence(cluster, monkeypatch):
+    def receive_slowly(connection, *more):
+        response = receive(connection, *more)
+        clock.now_s += 100 * isinstance(response, FetchResponse)
+        return response
+
+    clock, receive = SimpleNamespace(now_s=0, monotonic=lambda: clock.now_s), Connection.receive
+    monkeypatch.setattr("client.range_reader.time", clock)
+    monkeypatch.setattr(Connection, "receive", receive_slowly)
+    cluster.leaders[B] = 1
+    answer = cluster._partition
+
+    def append_after_each_fetch(*asked):
+        found = answer(*asked)
+        cluster.values[A].append(b"more")
+        return found
+
+    cluster._partition = append_after_each_fetch
+    with Client([cluster.address]) as client, RangeReader(client, FetchConfig(), 10) as reader:
+        assert len(list(reader.read({A: range(1)}))) == 1  # The next fetch for A is in flight now.
+        assert [each.value for part in reader.read({B: range(1)}) for each in part.records()] == [b"c"]
 
 
 def test_a_range_ends_early_only_where_the_log_does(cluster):

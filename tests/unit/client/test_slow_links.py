@@ -92,6 +92,17 @@ def test_silence_ends_a_request_after_its_timeout(message, silent_from_s):
     assert link.now_s == pytest.approx(silent_from_s + 30, abs=1)
 
 
+def test_an_attempt_continues_after_a_slow_batch():
+    with slow_client({}) as (client, link):
+
+        def attempt():
+            client.map_by_key(lambda _: client.ask(SMALL, MetadataResponse), "ab")
+            return client.ask(SMALL, MetadataResponse)
+
+        assert len(client.retry(attempt).topics) == 100
+        assert link.now_s > 300
+
+
 def test_the_users_limit_for_a_call_holds():
     with slow_client({"default.api.timeout.ms": "20000"}) as (client, link), pytest.raises(UnreachableError):
         client.retry(lambda: client.ask(SMALL, MetadataResponse))
