@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 
 import pytest
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 from starlette.responses import PlainTextResponse
-from starlette.types import Receive, Scope, Send
+from starlette.types import Message, Receive, Scope, Send
 
-from gateway.http.forms import COOKIE, form_of, remember, token_of
+from gateway.http.forms import COOKIE, PROGRESS_BYTES, READING_S, form_of, remember, token_of
 from tests.support.asgi import ask
 
 
@@ -45,3 +46,36 @@ def test_a_form_without_the_token_is_refused(body: bytes) -> None:
 def test_a_token_without_the_cookie_is_refused() -> None:
     with pytest.raises(HTTPException):
         ask(app, "/", "POST", {}, f"token={ask(app, '/').text}".encode())
+
+
+def slow_request(piece_bytes: int, pauses_s: list[float]) -> Request:
+    """Its form has the token at once, and a piece of its value after each pause."""
+    scope = {"type": "http", "headers": [(b"cookie", f"{COOKIE}=browser".encode())]}
+    pieces = [(0.0, f"token={token_of(Request(scope))}&value=".encode())]
+    pieces += [(each, b"x" * piece_bytes) for each in pauses_s]
+
+    async def receive() -> Message:
+        pause_s, piece = pieces.pop(0)
+        await asyncio.sleep(pause_s)
+        return {"type": "http.request", "body": piece, "more_body": bool(pieces)}
+
+    return Request(scope, receive)
+
+
+@pytest.mark.virtual_time
+async def test_a_form_may_take_long_while_its_bytes_advance() -> None:
+    assert await form_of(slow_request(PROGRESS_BYTES, [READING_S - 1] * 5)) == {"value": "x" * 5 * PROGRESS_BYTES}
+
+
+@pytest.mark.virtual_time
+@pytest.mark.parametrize(
+    ("piece_bytes", "pauses_s", "fails_after_s"),
+    [(PROGRESS_BYTES, [5, READING_S + 1], 5 + READING_S), (1, [7] * 10, READING_S)],
+    ids=["silence", "single bytes"],
+)
+async def test_a_form_that_stalls_times_out(piece_bytes: int, pauses_s: list[float], fails_after_s: float) -> None:
+    loop = asyncio.get_running_loop()
+    begun_s = loop.time()
+    with pytest.raises(HTTPException) as refused:
+        await form_of(slow_request(piece_bytes, pauses_s))
+    assert (refused.value.status_code, loop.time() - begun_s) == (408, pytest.approx(fails_after_s))
