@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
+from functools import cached_property
 from ipaddress import ip_address
 from typing import Final
 
@@ -28,21 +29,43 @@ _DISTINGUISHED: Final = re.compile(r"\s*[\w.]+\s*=")
 _AROUND_SIGNS: Final = re.compile(r"\s*=\s*|\s*,\s*(?=[\w.]+\s*=)")
 
 
-def check_acls(client: Client, wanted: Mapping[Pattern, Iterable[Entry]]) -> None:
-    """Raises ClientError if one of the ACLs can never match."""
-    for problem in find_ineffective_acls(client, wanted):
-        raise ClientError(f"Such an ACL would have no effect: {problem}")
+class AclChecker:
+    """Asks the cluster at most once, however many ACLs it checks."""
 
+    def __init__(self, client: Client) -> None:
+        self._client = client
 
-def find_ineffective_acls(client: Client, acls: Mapping[Pattern, Iterable[Entry]]) -> list[str]:
-    """Returns a message, with the correct form, for the ACLs that can never match."""
-    entries = {entry for some in acls.values() for entry in some}
-    problems = [
-        *map(_problem_with_name, acls),
-        *map(_problem_with_user, sorted({entry.principal for entry in entries})),
-        *(_problem_with_host(client, host) for host in sorted({entry.host for entry in entries})),
-    ]
-    return [problem for problem in problems if problem is not None]
+    def check(self, wanted: Mapping[Pattern, Iterable[Entry]]) -> None:
+        """Raises ClientError if one of the ACLs can never match."""
+        for problem in self.find_problems(wanted):
+            raise ClientError(f"Such an ACL would have no effect: {problem}")
+
+    def find_problems(self, acls: Mapping[Pattern, Iterable[Entry]]) -> list[str]:
+        """Returns a message, with the correct form, for the ACLs that can never match."""
+        entries = {entry for some in acls.values() for entry in some}
+        problems = [
+            *map(_problem_with_name, acls),
+            *map(_problem_with_user, sorted({entry.principal for entry in entries})),
+            *(
+                self._problem_with_network(host) if "/" in host else _problem_with_host(host)
+                for host in sorted({entry.host for entry in entries})
+            ),
+        ]
+        return [problem for problem in problems if problem is not None]
+
+    def _problem_with_network(self, host: str) -> str | None:
+        try:
+            parse_network(host)
+        except ValueError:
+            return f"{host} is not a network: give one such as 10.1.0.0/16 or 2001:db8::/32"
+        if self._supports_networks:
+            return None
+        return f"{host} is a network, which ACLs know from metadata.version 4.4 on: make an ACL for each address"
+
+    @cached_property
+    def _supports_networks(self) -> bool:
+        version = describe_features(self._client).get("metadata.version")
+        return version is not None and version.level >= CIDR_METADATA_VERSION
 
 
 def _problem_with_name(pattern: Pattern) -> str | None:
@@ -57,18 +80,9 @@ def _problem_with_name(pattern: Pattern) -> str | None:
     return problem and f"{problem} Make an ACL for each topic."
 
 
-def _problem_with_host(client: Client, host: str) -> str | None:
+def _problem_with_host(host: str) -> str | None:
     if host == WILDCARD:
         return None
-    if "/" in host:
-        try:
-            parse_network(host)
-        except ValueError:
-            return f"{host} is not a network: give one such as 10.1.0.0/16 or 2001:db8::/32"
-        version = describe_features(client).get("metadata.version")
-        if version is not None and version.level >= CIDR_METADATA_VERSION:
-            return None
-        return f"{host} is a network, which ACLs know from metadata.version 4.4 on: make an ACL for each address"
     try:
         ip_address(host)
     except ValueError:

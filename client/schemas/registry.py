@@ -7,7 +7,7 @@ never change.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 from urllib.parse import quote, urlencode
 
@@ -18,10 +18,12 @@ from client.schemas.cache import Cache
 from client.schemas.errors import REFERENCE_EXISTS, RegistryRefusedError, RegistryUnavailableError, UnusableSchemaError
 from client.schemas.transport import Transport
 from client.schemas.wire import SchemaId
+from common.read_ahead import read_ahead
 
 if TYPE_CHECKING:
     from schemas import Schema
 
+K = TypeVar("K")
 T = TypeVar("T")
 
 AVRO: Final = "AVRO"
@@ -123,6 +125,10 @@ class Registry:
     def url(self) -> str:
         """The address, without a password."""
         return self._transport.url
+
+    def map_by_key(self, call: Callable[[K], T], keys: Collection[K]) -> dict[K, T]:
+        """Makes the call for several keys at a time, each on a connection of its own. Raises the first key's error."""
+        return dict(zip(keys, read_ahead(call, keys), strict=True))
 
     def definition(self, schema_id: SchemaId, subject: str | None = None) -> Definition:
         """Each context has its own ids. The registry finds the context from `subject`, even if that names none."""

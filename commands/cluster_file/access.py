@@ -7,7 +7,7 @@ from functools import partial
 from typing import Final
 
 from admin.acl_syntax import kind_word, name_word, operation_word
-from admin.ineffective_acls import check_acls
+from admin.ineffective_acls import AclChecker
 from admin.quotas import find_ineffective_names, format_entity, format_quota
 from admin.revocation import check_not_built_in
 from client.acls import EVERYTHING, Entry, Pattern, create_all_acls, describe_acls
@@ -112,6 +112,7 @@ def plan_acls(client: Client, wanted: Sequence[Acls], users: Collection[str], pl
     known = set(_pairs(existing))
     plan.undeclared += _further_acls(known, wanted, users)
     missing: list[tuple[Pattern, Entry]] = []
+    checker = AclChecker(client)
     for line in wanted:
         for pattern, entries in line.entries.items():
             new = [each for each in entries if (pattern, each) not in known]
@@ -119,7 +120,7 @@ def plan_acls(client: Client, wanted: Sequence[Acls], users: Collection[str], pl
                 known.update(_pairs({pattern: new}))
                 missing += _pairs({pattern: new})
                 with plan.checking(line.place, "ACL"):
-                    check_acls(client, {pattern: new})
+                    checker.check({pattern: new})
     if missing:
         with plan.checking(wanted[0].place, "ACLs"):
             check_cluster_permission(client, Operation.ALTER)

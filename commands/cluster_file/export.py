@@ -7,21 +7,30 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
-from functools import partial
 from typing import Any, NamedTuple
 
 import yaml
 
 from admin.acl_syntax import kind_word, name_word, operation_word
-from admin.ineffective_acls import find_ineffective_acls
+from admin.ineffective_acls import AclChecker
 from admin.quotas import KINDS, format_entity, format_quota
 from admin.settings import SOURCES
 from client.acls import Entry as AclEntry
 from client.acls import Pattern
 from client.client import Client
-from client.configs import BROKER, GROUP, STATIC, TOPIC, Entry, Resource, config_resources, describe_configs
+from client.configs import (
+    BROKER,
+    GROUP,
+    STATIC,
+    TOPIC,
+    Entry,
+    Resource,
+    config_resources,
+    describe_broker_configs,
+    describe_configs,
+)
 from client.errors import ClientError, UnsupportedApiError
 from client.quotas import describe_quotas
 from client.schemas.registry import DEPTH_MAX, LATEST, Registry, Version
@@ -33,7 +42,6 @@ from commands.cluster_file.document import FileError, Value
 from commands.cluster_file.inherited import InheritedSettings
 from commands.cluster_file.topics import CLUSTER, replica_counts
 from common.listing import some_of
-from common.read_ahead import read_ahead
 from config.restore_keys import RESTORE_KEYS, TAKE_OVER
 from protocol.acls import WILDCARD, ResourceType
 from protocol.internal_topics import INTERNAL_TOPICS
@@ -49,6 +57,7 @@ class _StoredSchema(NamedTuple):
 class Exporter:
     def __init__(self, client: Client, registry: Registry | None, warn: Callable[[str], None]) -> None:
         self._client, self._registry, self._warn = client, registry, warn
+        self._acl_checker = AclChecker(client)
         self._versions: dict[str, set[int]] = {}
         """The versions of each subject that are exported."""
         self._stored: dict[tuple[str, int | str], _StoredSchema] = {}
@@ -87,11 +96,8 @@ class Exporter:
         return any(each.source == STATIC and each.value != "1" for each in synonyms)
 
     def _describe_brokers(self, keys: list[str] | None) -> dict[int, list[Entry]]:
-        def describe(node: int) -> list[Entry]:
-            broker = Resource(BROKER, str(node))
-            return describe_configs(self._client, [broker], keys=keys, synonyms=keys is not None)[broker]
-
-        return self._client.map_by_key(describe, sorted(self._client.retry(self._client.view).nodes))
+        brokers = sorted(self._client.retry(self._client.view).nodes)
+        return describe_broker_configs(self._client, brokers, keys=keys, synonyms=keys is not None)
 
     def _warn_of_other_settings(self) -> None:
         for node, entries in self._describe_brokers(None).items():
@@ -127,8 +133,7 @@ class Exporter:
         default = describe_configs(self._client, [broker], keys=["default.replication.factor"])[broker]
         subjects = set(self._registry.subjects()) if self._registry is not None else set()
         names = [name for topic in topics for end in SCHEMA_KEYS.values() if (name := topic.name + end) in subjects]
-        for name, stored in zip(names, read_ahead(partial(self._read_schema, version=LATEST), names), strict=True):
-            self._stored[name, LATEST] = stored
+        self._read_schemas([(name, LATEST) for name in names])
         for topic in topics:
             count, *others = replicas[topic.name]
             if others:
@@ -148,6 +153,20 @@ class Exporter:
         for warning in inherited.warnings():
             self._warn(warning)
 
+    def _read_schemas(self, keys: Collection[tuple[str, int | str]]) -> None:
+        """Reads the versions side by side, and then those that they refer to."""
+        for _ in range(DEPTH_MAX + 1):
+            if self._registry is None or not keys:
+                return
+            found = self._registry.map_by_key(lambda key: self._read_schema(*key), keys)
+            self._stored |= found
+            references = (each for stored in found.values() for each in stored.version.references or ())
+            keys = [
+                key
+                for key in dict.fromkeys((each.subject, each.version) for each in references)
+                if key not in self._stored
+            ]
+
     def _read_schema(self, subject: str, version: int | str) -> _StoredSchema:
         assert self._registry is not None
         found = self._registry.version(subject, version, deleted=version != LATEST)
@@ -156,8 +175,6 @@ class Exporter:
     def _schema(self, subject: str, version: int | str, depth: int) -> dict[str, object]:
         if depth > DEPTH_MAX:
             raise ClientError(f"The references of {subject} form a cycle, or a chain of more than {DEPTH_MAX}")
-        if (subject, version) not in self._stored:
-            self._stored[subject, version] = self._read_schema(subject, version)
         found, keys, level = self._stored[subject, version]
         if found.version not in (seen := self._versions.setdefault(subject, set())):
             seen.add(found.version)
@@ -211,7 +228,7 @@ class Exporter:
         return (_acl(key[1], entries) for key, entries in sorted(operations.items()))
 
     def _problem_with_acl(self, pattern: Pattern, entry: AclEntry) -> str | None:
-        problems = find_ineffective_acls(self._client, {pattern: [entry]})
+        problems = self._acl_checker.find_problems({pattern: [entry]})
         with suppress(FileError):
             written = {key: Value(text, "") for key, text in _acl(pattern, [entry]).items()}
             if not problems and parse_acls(Value(written, "")).entries == {pattern: [entry]}:

@@ -52,12 +52,15 @@ class Applier(NamedTuple):
         return plan
 
     def _check_dead_letter_topics(self) -> Iterator[str]:
-        for group, settings in self.wanted.groups.items():
-            if name := settings.values.get(TOPIC_NAME, "").strip():
-                declared = self.wanted.topics.get(name)
-                planned = PlannedSettings(self.wanted.cluster.values, None if declared is None else declared.config)
-                for warning in check_topic(self.client, name, planned).warnings:
-                    yield f"{settings.place}: group {group}: {warning}"
+        def check(group: str) -> list[str]:
+            declared = self.wanted.topics.get(names[group])
+            planned = PlannedSettings(self.wanted.cluster.values, None if declared is None else declared.config)
+            return check_topic(self.client, names[group], planned).warnings
+
+        groups = self.wanted.groups
+        names = {group: name for group, each in groups.items() if (name := each.values.get(TOPIC_NAME, "").strip())}
+        for group, warnings in self.client.map_by_key(check, names).items():
+            yield from (f"{groups[group].place}: group {group}: {each}" for each in warnings)
 
     def apply(self, plan: Plan) -> None:
         """Returns once the cluster shows the changes. Raises ClientError at the first step that fails."""

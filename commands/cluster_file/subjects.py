@@ -39,20 +39,28 @@ class SubjectPlanner:
         self._levels: dict[str, levels.Level] = {}
         self._new: dict[str, list[Schema]] = {}
         """The schemas that the plan adds to each subject."""
+        self._referenced: set[Hashable] = set()
+        self._first_levels: dict[str, str] = {}
+        """The levels that are set before any schema is registered."""
         # One plan asks each of these once.
         self._find = cache(registry.look_up)
         self._versions_of = cache(partial(live_versions, registry))
         self._level_of = cache(registry.level)
         self._mode_of = cache(registry.mode)
+        self._check = cache(partial(check, registry))
+        self._schemas_of = cache(lambda name: parse_versions(registry, name, self._versions_of(name)))
 
     def plan(self, subjects: Sequence[Subject]) -> None:
         self._collect(subjects)
         # The first goes alone, because the registry may have to start, and to check the login.
         if subjects and self._prefetch(subjects[0]):
             list(read_ahead(self._prefetch, subjects[1:]))
+        first_step = len(self._plan.steps)
         for subject in subjects:
             with self._plan.checking(subject.place, f"subject {subject.name}"):
                 self._resolve(subject)
+        if self._first_levels:
+            self._plan.steps.insert(first_step, self._set_first_levels)
         for name, declared in self._declared.items():
             latest = max(declared.values(), key=lambda each: each.rank)
             with self._plan.checking(latest.place, f"subject {name}"):
@@ -61,22 +69,37 @@ class SubjectPlanner:
     def _prefetch(self, subject: Subject) -> bool:
         """Returns False after a refusal, which the planning meets again and reports in its place."""
         try:
-            if subject.level is not None:
-                self._level_of(subject.name)
-            if not subject.references and self._find(subject.name, subject.definition) is None:
-                self._mode_of(subject.name)
-            self._versions_of(subject.name)
+            self._fill_caches(subject)
         except ClientError as error:
             if is_temporary(error):
                 raise
             return False
         return True
 
+    def _fill_caches(self, subject: Subject) -> int | None:
+        """Asks all that `_resolve` will ask, and returns the schema's version."""
+        name = subject.name
+        is_new_level = subject.level is not None and self._level_of(name) != subject.level
+        references = {key: self._fill_caches(each) for key, each in subject.references.items()}
+        definition = _with_references(subject, references)
+        found = None if definition is None else self._find(name, definition)
+        versions = self._versions_of(name)
+        if found is None or is_new_level:
+            self._mode_of(name)
+        if found is not None:
+            return found.version
+        if versions and definition is not None and not is_new_level:
+            self._check(name, definition)
+        else:
+            self._schemas_of(name)
+        return None
+
     def _collect(self, subjects: Iterable[Subject]) -> None:
         for subject in subjects:
             declared, key = self._declared.setdefault(subject.name, {}), _identity(subject)
             if key not in declared or declared[key].rank < subject.rank:
                 declared[key] = subject
+            self._referenced.update(map(_identity, subject.references.values()))
             self._collect(subject.references.values())
 
     def _older(self, subject: Subject) -> list[Subject]:
@@ -158,24 +181,33 @@ class SubjectPlanner:
             self._check_mode(subject.name, "READONLY")
             self._levels[subject.name] = subject.level
             self._plan.add(Change("schema", subject.name, "compatibility", old, subject.level.value))
-            self._plan.steps.append(partial(self._registry.set_level, subject.level.value, subject.name))
+            if subject.name in self._new:  # A planned version was checked under the old level.
+                self._plan.steps.append(partial(self._registry.set_level, subject.level.value, subject.name))
+            else:
+                self._first_levels[subject.name] = subject.level.value
         return subject.name in self._levels
+
+    def _set_first_levels(self) -> None:
+        wanted = self._first_levels
+        self._registry.map_by_key(lambda name: self._registry.set_level(wanted[name], name), wanted)
 
     def _conflicts(self, subject: Subject, schema: Schema, versions: list[int], known: Definition | None) -> list[str]:
         registry, name = self._registry, subject.name
         if known is not None and versions:
-            verdict = check(registry, name, known)
+            verdict = self._check(name, known)
             return [] if verdict.is_compatible else reasons_of(verdict) or ["The registry gives no reason."]
-        earlier = parse_versions(registry, name, versions) + self._new.get(name, [])
+        earlier = self._schemas_of(name) + self._new.get(name, [])
         return check_locally(registry, name, schema, earlier, self._levels.get(name))
 
     def _register(self, subject: Subject) -> None:
+        """Each is a step of its own, so that the new ids follow the order of the file."""
         versions = {name: self._planned[_identity(each)].version for name, each in subject.references.items()}
         definition, key = _with_references(subject, versions), _identity(subject)
         assert definition is not None
         register(self._registry, subject.name, definition, subject.place)
-        found = self._registry.look_up(subject.name, definition) or self._registry.version(subject.name)
-        self._planned[key] = self._planned[key]._replace(version=found.version)
+        if key in self._referenced:
+            found = self._registry.look_up(subject.name, definition) or self._registry.version(subject.name)
+            self._planned[key] = self._planned[key]._replace(version=found.version)
 
 
 def _identity(subject: Subject) -> Hashable:

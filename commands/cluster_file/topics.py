@@ -113,7 +113,7 @@ def replica_counts(client: Client, topics: Iterable[Topic]) -> dict[str, set[int
 
 
 class TopicPlanner:
-    """The number of its requests depends on the number of changes, and not on the number of topics."""
+    """Its round trips grow neither with the number of topics nor with the number of changes."""
 
     def __init__(
         self, client: Client, wanted: Declarations, plan: Plan, *, running_brokers: Sequence[int] | None
@@ -146,10 +146,7 @@ class TopicPlanner:
         later = self._together(step for _, late in planned for step in late)
         later += self._create_topics([name for name in wanted.topics if name not in declared], defaults)
         self._plan.steps += self._alter("cluster", CLUSTER, wanted.cluster.place, cluster) + later
-        replicas = replica_counts(self._client, self._existing.values()) if declared else {}
-        for name, topic in declared.items():
-            with self._plan.checking(topic.place, f"topic {name}"):
-                self._change_size(name, replicas[name])
+        self._change_sizes(list(declared))
         with self._plan.checking(next((each.place for each in wanted.groups.values()), ""), "groups"):
             with config_error_hints("group", {}):
                 configs = self._describe(GROUP, [name for name, each in wanted.groups.items() if each.values])
@@ -177,11 +174,13 @@ class TopicPlanner:
         brokers = self._running_brokers or self._client.retry(self._client.view).nodes
         if len(brokers) == 1:
             return dict.fromkeys(brokers, self._configs)
-        found = {}
-        for broker in brokers:
+
+        def describe(broker: int) -> dict[str, Config] | None:
             with suppress(BrokerUnavailableError, RefusedError):  # Its defaults then count as unknown.
-                found[broker] = self._describe(TOPIC, self._configs, _RISKY_KEYS, broker)
-        return found
+                return self._describe(TOPIC, self._configs, _RISKY_KEYS, broker)
+            return None
+
+        return {broker: each for broker, each in self._client.map_by_key(describe, brokers).items() if each is not None}
 
     def _risk(self, name: str, key: str, new: str, new_policy: str) -> str | None:
         if key not in _RISKY_KEYS:
@@ -290,20 +289,37 @@ class TopicPlanner:
         first = {each.name for each in early}
         return [partial(_create_missing, self._client, [each for each in new if each.name not in first])]
 
-    def _change_size(self, name: str, replicas: set[int]) -> None:
+    def _change_sizes(self, names: Sequence[str]) -> None:
+        replicas = replica_counts(self._client, self._existing.values()) if names else {}
+        differing = [name for name in names if not self._has_size(name, replicas[name])]
+        steps: Steps = []
+        for name, outcome in self._client.map_outcomes(
+            lambda each: self._change_size(each, replicas[each]), differing
+        ).items():
+            with self._plan.checking(self._wanted.topics[name].place, f"topic {name}"):
+                if isinstance(outcome, ClientError):
+                    raise outcome
+                steps += outcome
+        self._plan.steps += self._together(steps)
+
+    def _has_size(self, name: str, replicas: set[int]) -> bool:
+        topic, count = self._wanted.topics[name], len(self._existing[name].partitions)
+        return topic.partitions in (None, count) and (topic.replicas is None or replicas == {topic.replicas})
+
+    def _change_size(self, name: str, replicas: set[int]) -> Steps:
         topic, count = self._wanted.topics[name], len(self._existing[name].partitions)
         if topic.replicas is not None and replicas != {topic.replicas}:
             raise ClientError(
                 f"it has {' or '.join(map(str, sorted(replicas)))} replicas, not {topic.replicas}; "
                 f"`barnabas cluster reassign` with --replicas changes that"
             )
-        if topic.partitions is None or topic.partitions == count:
-            return
+        assert topic.partitions is not None
         if topic.partitions < count:
             raise ClientError(f"it has {count} partitions, which cannot be reduced to {topic.partitions}")
-        if self._plan.add(Change("topic", name, "partitions", str(count), str(topic.partitions), "moves keys")):
-            add_partitions(self._client, {name: topic.partitions}, validate_only=True)
-            self._plan.steps.append(partial(_grow, self._client, name, topic.partitions))
+        if not self._plan.add(Change("topic", name, "partitions", str(count), str(topic.partitions), "moves keys")):
+            return []
+        add_partitions(self._client, {name: topic.partitions}, validate_only=True)
+        return [partial(_grow, self._client, name, topic.partitions)]
 
 
 def _is_same_value(kind: str, name: str, old: str, new: str) -> bool:

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from typing import Final
 
 from admin.acl_syntax import AclSpec, AclSyntaxError, entries, kind_word, matches_spec, name_word, operation_word, parse
-from admin.ineffective_acls import check_acls, find_ineffective_acls
+from admin.ineffective_acls import AclChecker
 from client.acls import EVERYTHING, Entry, Pattern, create_acls, delete_acls, describe_acls
 from client.advice import command
 from client.client import Client
@@ -50,14 +50,15 @@ def _run_create(options: argparse.Namespace) -> int:
     except AclSyntaxError as error:
         usage_error(options, str(error))
     attempts = Attempts()
-    created = {}
     with client_of(options) as client:
-        check_acls(client, wanted)
-        for pattern, each in wanted.items():
-            with attempts.attempt(pattern.name or ""):
-                create_acls(client, pattern, each)
-                created[pattern] = each
-    show(_rows(created), _COLUMNS, output_format(options))
+        AclChecker(client).check(wanted)
+
+        def create(pattern: Pattern) -> list[Pattern]:
+            create_acls(client, pattern, wanted[pattern])
+            return [pattern]
+
+        created = attempts.run_each(client, create, wanted, lambda pattern: pattern.name or "")
+    show(_rows({pattern: wanted[pattern] for pattern in created}), _COLUMNS, output_format(options))
     return attempts.code
 
 
@@ -65,7 +66,7 @@ def _run_list(options: argparse.Namespace) -> int:
     wanted = _parse_spec(options)
     with client_of(options) as client:
         found = _find_acls(client, wanted, with_wider=True)
-        idle = find_ineffective_acls(client, found)
+        idle = AclChecker(client).find_problems(found)
     show(_rows(found), _COLUMNS, output_format(options))
     sys.stdout.flush()
     for problem in idle:
@@ -106,8 +107,7 @@ def _run_remove(options: argparse.Namespace) -> int:
         sys.stdout.flush()
         count = sum(map(len, found.values()))
         confirm("Remove this ACL?" if count == 1 else f"Remove these {count} ACLs?", options.yes)
-        for pattern, entries in found.items():
-            delete_acls(client, pattern, entries)
+        client.map_by_key(lambda pattern: delete_acls(client, pattern, found[pattern]), found)
     return OK
 
 

@@ -276,8 +276,10 @@ def _run_delete(options: argparse.Namespace) -> int:
     result = "deleted permanently" if options.permanent else "deleted"
     with open_registry(options) as registry:
         names = match_names(options.names, set(registry.subjects(deleted=options.permanent)), "subject")
-        for name in names if options.version else ():
-            version_of(registry, name, options.version, deleted=options.permanent)
+        if options.version:
+            registry.map_by_key(
+                lambda name: version_of(registry, name, options.version, deleted=options.permanent), names
+            )
         versions = f"version {options.version}" if options.version else "all versions"
         loss = " for good, so that records with such a schema may become unreadable" if options.permanent else ""
         confirm(f"Delete {versions} of {describe_names(names, 'subject')}{loss}?", options.yes)
@@ -303,18 +305,30 @@ def _delete(registry: Registry, name: str, options: argparse.Namespace) -> list[
     return delete(permanent=options.permanent)
 
 
+def _unset_level(registry: Registry, subject: str | None) -> bool:
+    """Returns whether it had one."""
+    if registry.level(subject) is None:
+        return False
+    registry.unset_level(subject)
+    return True
+
+
 def _run_level(options: argparse.Namespace) -> int:
+    from common.read_ahead import read_ahead
+
     with open_registry(options) as registry:
         names: list[str | None] = [*_match_subjects(registry, options.names)] or [None]
-        for name in names:
-            if options.set:
-                registry.set_level(options.set, name)
-            elif options.unset and registry.level(name) is not None:
-                registry.unset_level(name)
-            elif options.unset:
-                print(escape(f"The subject {name} had no level of its own"), file=sys.stderr)
+        if options.set:
+            registry.map_by_key(lambda name: registry.set_level(options.set, name), names)
+        elif options.unset:
+            for name, had_level in zip(
+                names, read_ahead(lambda name: _unset_level(registry, name), names), strict=True
+            ):
+                if not had_level:
+                    print(escape(f"The subject {name} had no level of its own"), file=sys.stderr)
         default = registry.level()
-        rows = [_level_row(name, name and registry.level(name), default) for name in names]
+        levels = registry.map_by_key(lambda name: name and registry.level(name), names)
+        rows = [_level_row(name, levels[name], default) for name in names]
     show(rows, (Column("subject"), Column("level"), Column("source")), output_format(options))
     return OK
 

@@ -9,15 +9,19 @@ from __future__ import annotations
 import signal
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from graphlib import CycleError, TopologicalSorter
 from itertools import groupby, pairwise
 from typing import Any, Final, NamedTuple
 
+from client.batching import run_in_parallel
 from client.errors import ClientError
 from client.schemas.errors import RegistryRefusedError, UnusableSchemaError
 from client.schemas.registry import AnnotatedVersion, Registry, context_prefix
 
 IMPORT: Final = "IMPORT"
+SUBJECTS_AT_ONCE: Final = 16
+"""So many are in IMPORT mode at a time."""
 
 
 class VersionKey(NamedTuple):
@@ -34,13 +38,10 @@ class RegistrySnapshot:
     def __init__(self, registry: Registry) -> None:
         self.registry = registry
         self.subjects = registry.subjects(deleted=True)
-        self.versions = {
-            VersionKey(subject, number): registry.annotated_version(subject, number)
-            for subject in self.subjects
-            for number in registry.versions(subject, deleted=True)
-        }
+        keys = _list_versions(registry, self.subjects, deleted=True)
+        self.versions = registry.map_by_key(lambda key: registry.annotated_version(*key), keys)
         # Read last, so that a version that is registered meanwhile does not look deleted.
-        self.live = {VersionKey(each, number) for each in registry.subjects() for number in registry.versions(each)}
+        self.live = set(_list_versions(registry, registry.subjects(), deleted=False))
 
     def references(self, key: VersionKey) -> list[VersionKey]:
         context = context_prefix(key.subject)
@@ -51,6 +52,11 @@ class RegistrySnapshot:
             )
             for each in self.versions[key].references or ()
         ]
+
+
+def _list_versions(registry: Registry, subjects: list[str], *, deleted: bool) -> list[VersionKey]:
+    found = registry.map_by_key(lambda subject: registry.versions(subject, deleted=deleted), subjects)
+    return [VersionKey(subject, number) for subject, numbers in found.items() for number in numbers]
 
 
 class SchemaCopy:
@@ -69,24 +75,41 @@ class SchemaCopy:
         self.deletions = [key for key in reversed(order) if key in will_be_live and key not in self.source.live]
         self.settings = self._changed_settings()
         """By subject or context. None stands for the whole registry."""
-        self.modes = {subject: destination.mode(subject) or "" for subject in self.source.subjects}
+        self.modes = destination.map_by_key(lambda subject: destination.mode(subject) or "", self.source.subjects)
         self.conflicts = [*self._version_conflicts(), *self._unusable_schemas(), *self._read_only_subjects()]
 
     def apply(self) -> None:
         """Raises ClientError."""
         assert not self.conflicts
         registry = self._destination.registry
-        for subject, keys in groupby(self.imports, lambda key: key.subject):
-            with _deferred_signals(), _import_mode(registry, subject):
-                for key in keys:
-                    version = self.source.versions[key]
-                    if (given := registry.import_version(version)) != version.id:
-                        raise ClientError(f"{registry.url} gave {key} the id {given} instead of {version.id}")
-        for key in self.deletions:
+        for batch in self._batches():
+            with _deferred_signals():  # The threads inherit the mask.
+                run_in_parallel([partial(self._import, subject, keys) for subject, keys in batch.items()])
+        for key in self.deletions:  # In turn, because a version can be deleted only after those that refer to it.
             registry.delete_version(*key)
         # Last, since settings such as `normalize` would change the imported schemas.
-        for scope, settings in self.settings.items():
-            registry.set_settings(scope, settings)
+        registry.map_by_key(lambda scope: registry.set_settings(scope, self.settings[scope]), self.settings)
+
+    def _batches(self) -> Iterator[dict[str, list[VersionKey]]]:
+        """Splits the imports into batches of subjects that do not refer to each other."""
+        batch: dict[str, list[VersionKey]] = {}
+        for subject, of_subject in groupby(self.imports, lambda key: key.subject):
+            keys = list(of_subject)
+            needed = {subject, *(each.subject for key in keys for each in self.source.references(key))}
+            if len(batch) == SUBJECTS_AT_ONCE or not needed.isdisjoint(batch):
+                yield batch
+                batch = {}
+            batch[subject] = keys
+        if batch:
+            yield batch
+
+    def _import(self, subject: str, keys: list[VersionKey]) -> None:
+        registry = self._destination.registry
+        with _import_mode(registry, subject):
+            for key in keys:
+                version = self.source.versions[key]
+                if (given := registry.import_version(version)) != version.id:
+                    raise ClientError(f"{registry.url} gave {key} the id {given} instead of {version.id}")
 
     def _in_dependency_order(self) -> list[VersionKey]:
         """Each version follows its references, and the earlier versions of its subject."""
@@ -124,11 +147,14 @@ class SchemaCopy:
         )
 
     def _unusable_schemas(self) -> Iterator[str]:
-        for key in self.imports:
+        def find_problem(key: VersionKey) -> str | None:
             try:
                 self.source.registry.parsed(self.source.versions[key], key.subject)
             except (UnusableSchemaError, RegistryRefusedError) as error:
-                yield f"{key} cannot be parsed with its references: {error}"
+                return f"{key} cannot be parsed with its references: {error}"
+            return None
+
+        return filter(None, self.source.registry.map_by_key(find_problem, self.imports).values())
 
     def _read_only_subjects(self) -> Iterator[str]:
         changed = {key.subject for key in (*self.imports, *self.deletions)} | self.settings.keys()
@@ -142,6 +168,7 @@ class SchemaCopy:
         source = self.source.registry
         destination = self._destination.registry
         shared = set(map(context_prefix, {*self._destination.subjects} - {*self.source.subjects}))
+        wanted, present = (each.map_by_key(each.settings, self.source.subjects) for each in (source, destination))
         changes: dict[str | None, dict[str, Any]] = {}
         for context, subjects in groupby(sorted(self.source.subjects, key=context_prefix), context_prefix):
             scope = context or None
@@ -150,7 +177,7 @@ class SchemaCopy:
                 changes[scope] = defaults
                 defaults = {}
             for subject in subjects:
-                changes[subject] = _differences(defaults | source.settings(subject), destination.settings(subject))
+                changes[subject] = _differences(defaults | wanted[subject], present[subject])
         return {scope: settings for scope, settings in changes.items() if settings}
 
 

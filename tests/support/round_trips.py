@@ -1,9 +1,11 @@
 """Counts the round trips of our own client in this process."""
 
+import threading
 from contextlib import contextmanager
 from unittest.mock import patch
 
 from client.connection import Connection
+from client.schemas.transport import Transport
 
 
 @contextmanager
@@ -23,4 +25,18 @@ def counting_round_trips():
         return receive(connection, sent, until)
 
     with patch.multiple(Connection, _write=writing, receive=receiving):
+        yield trips
+
+
+@contextmanager
+def counting_registry_round_trips():
+    """Yields a list that gets each request of this thread to a registry. Those of other threads overlap."""
+    trips, thread, ask = [], threading.current_thread(), Transport.ask
+
+    def asking(transport, method, path, body=None):
+        if threading.current_thread() is thread:
+            trips.append(f"{method} {path}")
+        return ask(transport, method, path, body)
+
+    with patch.object(Transport, "ask", asking):
         yield trips

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from admin.acl_syntax import KINDS, OPERATION_WORDS, ROLES, AclSyntaxError, entries, parse
-from admin.ineffective_acls import check_acls
+from admin.ineffective_acls import AclChecker
 from client.acls import create_acls, delete_acls, describe_acls
 from client.errors import ClientError
 from client.name_matching import UnknownNameError
@@ -44,7 +44,7 @@ def create(context: RequestContext) -> str:
         acls = entries(wanted, permission, fields["host"].strip() or WILDCARD)
     except AclSyntaxError as error:
         raise ClientError(str(error)) from None
-    check_acls(context.client, acls)
+    AclChecker(context.client).check(acls)
     ((pattern, new),) = acls.items()
     create_acls(context.client, pattern, new)
     wait_until(lambda: {*new} <= {*describe_acls(context.client, pattern).get(pattern, ())})

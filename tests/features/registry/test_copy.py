@@ -7,9 +7,11 @@ import pytest
 
 from client.errors import ClientError
 from client.schemas.registry import Registry
+from tests.features.apply.support import Target
 from tests.support.lines import run_line
 from tests.support.manual import blocks
 from tests.support.registry import record_schema, running_registry
+from tests.support.round_trips import counting_registry_round_trips
 
 
 @pytest.fixture
@@ -102,3 +104,31 @@ def test_conflicts_stop_the_copy_before_it_writes(registries):
     assert destination.ask("GET", "/config").json["compatibilityLevel"] == "BACKWARD"
     assert destination.ask("GET", "/config/orders").json["compatibilityLevel"] == "NONE"
     assert "Nothing to copy" in copy().errors
+
+
+def test_only_new_schemas_of_a_file_take_a_round_trip_each(registries, node, tmp_path, unique):
+    source, destination, copy = registries
+    target, count = Target(node.bootstrap, tmp_path, source.url), 16
+    names = [f"{unique('many')}-{number}" for number in range(count)]
+
+    def run(words):
+        with counting_registry_round_trips() as trips:
+            done = words()
+        assert done.code == 0, done
+        return len(trips)
+
+    def apply(*fields):
+        def declare(name):
+            references = {"Part": {"subject": f"{name}-part", "text": record_schema("Part")["schema"]}}
+            text = record_schema("Whole", *fields)["schema"]
+            return {"value-schema": {"text": text, "compatibility": "FULL", "references": references}}
+
+        return target.apply(json.dumps({"topics": {name: declare(name) for name in names}}))
+
+    # A schema that another one refers to is also looked up, for its version.
+    assert run(apply) < 3 * count + count
+    assert run(lambda: apply("added")) < count + count
+    assert run(lambda: target.commands.run(f"export{target.registry}")) < count
+    assert run(lambda: target.commands.run(f"schema level *-value --set NONE{target.registry}")) < count
+    assert run(copy) < count
+    assert content(destination) == content(source)

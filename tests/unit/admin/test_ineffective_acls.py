@@ -7,7 +7,7 @@ from typing import cast
 import pytest
 
 from admin import ineffective_acls
-from admin.ineffective_acls import CIDR_METADATA_VERSION, check_acls
+from admin.ineffective_acls import CIDR_METADATA_VERSION, AclChecker
 from client.acls import Entry, Pattern
 from client.client import Client
 from client.errors import ClientError
@@ -31,7 +31,7 @@ def check(
         lambda client: {"metadata.version": Feature(level, 7, CIDR_METADATA_VERSION)},
     )
     for permission in (Permission.DENY, Permission.ALLOW):
-        check_acls(cast(Client, None), {pattern: [Entry(principal, host, Operation.READ, permission)]})
+        AclChecker(cast(Client, None)).check({pattern: [Entry(principal, host, Operation.READ, permission)]})
 
 
 @pytest.mark.parametrize("host", ["*", "10.0.0.7", "0:0:0:0:0:0:0:1", "fe80:0:0:0:0:0:0:a"])
