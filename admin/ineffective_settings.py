@@ -8,7 +8,7 @@ from typing import Final
 
 from admin.settings import SOURCES, key_table
 from client.client import Client
-from client.configs import BROKER, Resource, describe_configs
+from client.configs import BROKER, Resource, describe_broker_configs, describe_configs
 from client.errors import ClientError
 from client.name_matching import did_you_mean
 from common.listing import some_of
@@ -69,9 +69,9 @@ def _ignored(client: Client, kind: str, changed: Collection[str]) -> Iterator[st
 
 def _overridden(client: Client, keys: Collection[str]) -> Iterator[str]:
     brokers: dict[str, list[int]] = {}
-    for node in sorted(client.retry(client.view).nodes):
-        resource = Resource(BROKER, str(node))
-        for entry in describe_configs(client, [resource], keys=list(keys))[resource]:
+    found = describe_broker_configs(client, sorted(client.retry(client.view).nodes), keys=list(keys))
+    for node, entries in found.items():
+        for entry in entries:
             if SOURCES.get(entry.config_source) == "broker":
                 brokers.setdefault(entry.name, []).append(node)
     for key, nodes in brokers.items():

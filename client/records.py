@@ -31,8 +31,8 @@ def delete_records(
             if partition in left:
                 by_leader.setdefault(leader, {})[partition] = left[partition]
         unavailable.clear()
-        for leader, asked in by_leader.items():
-            for partition, result in _delete_at_leader(client, leader, asked).items():
+        for results in client.map(lambda leader: _delete_at_leader(client, leader, by_leader[leader]), by_leader):
+            for partition, result in results.items():
                 if isinstance(result, int):
                     begins[partition] = result
                 elif isinstance(result, RefusedError) and not result.is_retriable:

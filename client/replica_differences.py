@@ -35,15 +35,16 @@ class ReportedDifferences(NamedTuple):
 
 
 def describe_differences(client: Client) -> ReportedDifferences:
-    found = ReportedDifferences([], [], [], [])
-    for broker in brokers(client):
-        broker_id = broker.broker_id
+    is_fenced = {each.broker_id: each.is_fenced for each in brokers(client)}
+
+    def ask(broker: int) -> list[list[ReplicaDifference]] | None:
         try:
-            statuses = (
-                None if broker.is_fenced else ask_status(client, broker_id, DIFFERENCES_KEY, list[ReplicaDifference])
-            )
+            return None if is_fenced[broker] else ask_status(client, broker, DIFFERENCES_KEY, list[ReplicaDifference])
         except UnreachableError:
-            statuses = None
+            return None
+
+    found = ReportedDifferences([], [], [], [])
+    for broker_id, statuses in client.map_by_key(ask, is_fenced).items():
         (found.silent if statuses is None else found.responding).append(broker_id)
         if statuses == []:
             found.older.append(broker_id)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from contextlib import suppress
 
 from client.broker_status import ask_status
 from client.client import Client
@@ -40,8 +39,6 @@ def verify_remote_segments(client: Client, partition: TopicPartition) -> Iterato
 
 def tiered_partitions(client: Client, brokers: Iterable[int | None]) -> dict[TopicPartition, TieredPartition]:
     """Returns the tiered partitions that the brokers lead, and omits those of one that fails or refuses."""
-    found: dict[TopicPartition, TieredPartition] = {}
-    for broker in sorted({each for each in brokers if each is not None}):
-        with suppress(ClientError):
-            found |= {TopicPartition(each.topic, each.partition): each for each in tiered_partitions_of(client, broker)}
-    return found
+    leading = sorted({each for each in brokers if each is not None})
+    found = client.map_successes(lambda broker: tiered_partitions_of(client, broker), leading)
+    return {TopicPartition(each.topic, each.partition): each for of_broker in found.values() for each in of_broker}

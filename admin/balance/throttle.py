@@ -12,13 +12,14 @@ from __future__ import annotations
 
 import time
 from collections.abc import Collection, Mapping, Sequence
+from functools import partial
 from typing import Final
 
 from admin.balance.layout import Moves
 from admin.balance.observe import running_moves
 from client.advice import command
 from client.client import Client
-from client.configs import BROKER, TOPIC, Resource, alter_configs, describe_configs
+from client.configs import BROKER, TOPIC, Resource, alter_configs, describe_broker_configs, describe_configs
 from client.errors import ClientError, RefusedError, UnreachableError
 from client.log_dirs import describe_log_dirs
 from client.reassignments import reassignments
@@ -68,8 +69,12 @@ def set_rate(client: Client, copies: Copies, rate: int) -> None:
     brokers = sorted({broker for both in copies.values() for each in both for broker in each}.intersection(there))
     _check_free(client, topics, brokers)
     set_lists(client, copies, [MARK])
-    for broker in brokers:
-        alter_configs(client, Resource(BROKER, str(broker)), dict.fromkeys(RATES, str(rate)))
+    set_rates(client, brokers, RATES, rate)
+
+
+def set_rates(client: Client, brokers: Collection[int], keys: Sequence[str], rate: int) -> None:
+    values = dict.fromkeys(keys, str(rate))
+    client.map_by_key(lambda broker: alter_configs(client, Resource(BROKER, str(broker)), values), brokers)
 
 
 def marked_rate(rate: int) -> int:
@@ -93,28 +98,34 @@ def add(client: Client, moves: Moves, rate: int) -> set[int]:
     copying = {broker for both in copies.values() for each in both for broker in each}
     relocating = {broker for move in moves.values() for broker in move.relocated}
     there = client.view().nodes.keys()
-    own = {broker: _rates(client, broker)[1] for broker in (copying | relocating) & there}
+    own = client.map_by_key(lambda broker: _rates(client, broker)[1], (copying | relocating) & there)
     keeping = {broker for broker in copying & there if own[broker].intersection(RATES)}
     # A broker that is down may have rates of its own, too.
     set_lists(client, copies, [f"{KEEPS_RATES}{broker}" for broker in sorted(keeping | (copying - there))] or [MARK])
-    for broker in sorted(own):
+
+    def limit(broker: int) -> None:
         keys = list(RATES) if broker in copying - keeping else []
         keys += [DIRECTORY_RATE] if broker in relocating and DIRECTORY_RATE not in own[broker] else []
         if keys:
             alter_configs(client, Resource(BROKER, str(broker)), dict.fromkeys(keys, str(rate)))
+
+    client.map_by_key(limit, sorted(own))
     # A move between directories is not ordered with settings by the metadata log, so it could overtake its throttle.
-    for broker in sorted(relocating & there):
-        if DIRECTORY_RATE not in set().union(*_rates(client, broker)):
+    for broker, rates in client.map_by_key(partial(_rates, client), sorted(relocating & there)).items():
+        if DIRECTORY_RATE not in set().union(*rates):
             raise UnreachableError(f"Broker {broker} has not applied {DIRECTORY_RATE} yet")
     return keeping | {broker for broker in relocating & there if DIRECTORY_RATE in own[broker]}
 
 
 def change_rate(client: Client, rate: int | None) -> None:
     """Changes or removes the marked rates, so that the moves of an interrupted run follow the new run's options."""
-    for broker in sorted(client.view().nodes):
+
+    def change(broker: int) -> None:
         if marked := _rates(client, broker)[0]:
             changes = {} if rate is None else dict.fromkeys(marked, str(rate))
             alter_configs(client, Resource(BROKER, str(broker)), changes, marked - changes.keys())
+
+    client.map_by_key(change, sorted(client.view().nodes))
 
 
 def topics_with_own_lists(client: Client, topics: Collection[str]) -> set[str]:
@@ -136,12 +147,18 @@ def _rates(client: Client, broker: int) -> tuple[set[str], set[str]]:
 
 
 def set_lists(client: Client, copies: Copies, marks: Sequence[str]) -> None:
-    for topic in sorted({partition.topic for partition in copies}):
+    def set_of(topic: str) -> None:
         own = {partition.partition: both for partition, both in copies.items() if partition.topic == topic}
         leaders = [f"{number}:{broker}" for number, (holders, _) in own.items() for broker in holders]
         followers = [f"{number}:{broker}" for number, (_, getters) in own.items() for broker in getters]
         lists = {LEADER_REPLICAS: ",".join([*leaders, *marks]), FOLLOWER_REPLICAS: ",".join(followers)}
         alter_configs(client, Resource(TOPIC, topic), lists)
+
+    client.map_by_key(set_of, sorted({partition.topic for partition in copies}))
+
+
+def remove_lists(client: Client, topics: Collection[str]) -> None:
+    client.map_by_key(lambda topic: alter_configs(client, Resource(TOPIC, topic), {}, REPLICAS), topics)
 
 
 def _check_free(client: Client, topics: Collection[str], brokers: Sequence[int]) -> None:
@@ -149,9 +166,7 @@ def _check_free(client: Client, topics: Collection[str], brokers: Sequence[int])
     kind, name, keys = "", "", RATES
     for topic in _lists(client, topics):
         kind, name, keys = "topic", topic, REPLICAS
-    for broker in brokers:
-        resource = Resource(BROKER, str(broker))
-        entries = describe_configs(client, [resource], keys=RATES)[resource]
+    for broker, entries in describe_broker_configs(client, brokers, keys=RATES).items():
         if any(entry.config_source == _OF_BROKER for entry in entries):
             kind, name = "broker", str(broker)
     if name:
@@ -174,13 +189,15 @@ def end(
     if not brokers <= there:
         time.sleep(PROPAGATION_S)
         topics, brokers, needed = _unneeded_throttles(client, moving, ended, among)
-    for broker in sorted(there):
+
+    def remove_rates(broker: int) -> None:
         keys = _unneeded_marked_rates(client, broker, is_copying=broker in needed)
         keys.update(RATES if broker in brokers else ())
         if keys:
             alter_configs(client, Resource(BROKER, str(broker)), {}, sorted(keys))
-    for topic in topics:  # The lists go last, because they identify the brokers that have a rate.
-        alter_configs(client, Resource(TOPIC, topic), {}, REPLICAS)
+
+    client.map_by_key(remove_rates, sorted(there))
+    remove_lists(client, topics)  # They go last, because they identify the brokers that have a rate.
     return sorted(brokers - there)
 
 

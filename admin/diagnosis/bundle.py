@@ -14,6 +14,8 @@ import platform
 import tarfile
 import time
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+from itertools import product
 from pathlib import Path
 from typing import Any, BinaryIO, Final
 
@@ -42,7 +44,7 @@ from config.definition import ConfigError
 from config.property_file import read_properties
 from config.text_file import decode_text
 from protocol.apis import APIS
-from protocol.extensions.series_call import MINUTES, POINTS_KEPT, QUARTERS, ReadSeries
+from protocol.extensions.series_call import MINUTES, POINTS_KEPT, QUARTERS, ReadSeries, SeriesReply
 
 TOPICS_AT_ONCE: Final = 500
 GROUPS_MAX: Final = 500
@@ -72,11 +74,17 @@ class Bundle:
     def add_part(self, name: str, make: Callable[[], object], what: str) -> None:
         """Adds the result of `make`, or the reason why it failed."""
         try:
-            value = make()
+            outcome = make()
         except ClientError as error:
-            self.missing.append(f"{name}: {error}")
-            return
-        self.add_json(name, value, what)
+            outcome = error
+        self.add_outcome(name, outcome, what)
+
+    def add_outcome(self, name: str, outcome: object, what: str) -> None:
+        """Adds a value, or a ClientError as the reason why it is missing."""
+        if isinstance(outcome, ClientError):
+            self.missing.append(f"{name}: {outcome}")
+        else:
+            self.add_json(name, outcome, what)
 
     def close(self) -> None:
         """Writes the table of contents and closes the archive."""
@@ -130,8 +138,7 @@ def fill_bundle(
         with Client(answering, settings) as client:
             _add_cluster(bundle, client, collector)
         with Client(answering, with_series_access(settings)) as client:
-            for broker in reachable(snapshot):
-                _add_series(bundle, client, broker)
+            _add_series(bundle, client, reachable(snapshot))
     for page in collector.node_pages:
         _add_page(bundle, page)
     for path in logs:
@@ -150,8 +157,7 @@ def _client() -> dict[str, str]:
 def _add_cluster(bundle: Bundle, client: Client, collector: SnapshotCollector) -> None:
     snapshot = collector.snapshot
     brokers = [each.id for each in reachable(snapshot)]
-    for broker in reachable(snapshot):
-        _add_broker(bundle, client, broker)
+    _add_brokers(bundle, client, reachable(snapshot))
     bundle.add_part(
         "transactions.json",
         lambda: [each._asdict() for each in list_transactions(client)],
@@ -162,24 +168,35 @@ def _add_cluster(bundle: Bundle, client: Client, collector: SnapshotCollector) -
     bundle.add_part("groups.json", lambda: _groups(client, brokers), f"groups with their members, {GROUPS_MAX} at most")
 
 
-def _add_broker(bundle: Bundle, client: Client, broker: Broker) -> None:
-    name, address = f"brokers/{broker.id}", Address(broker.host, broker.port)
-    bundle.add_part(f"{name}/versions.json", lambda: _versions(client, address), "the APIs it serves")
-    bundle.add_part(f"{name}/settings.json", lambda: _settings(bundle, client, broker.id), "its settings")
-    bundle.add_part(f"{name}/log-dirs.json", lambda: _log_dirs(client, broker.id), "its log directories and replicas")
+def _add_brokers(bundle: Bundle, client: Client, brokers: Sequence[Broker]) -> None:
+    ids = [each.id for each in brokers]
+    settings = client.map_outcomes(partial(_settings, bundle, client), ids)
+    log_dirs = client.map_outcomes(partial(_log_dirs, client), ids)
+    for broker in brokers:
+        name, address = f"brokers/{broker.id}", Address(broker.host, broker.port)
+        bundle.add_part(f"{name}/versions.json", partial(_versions, client, address), "the APIs it serves")
+        bundle.add_outcome(f"{name}/settings.json", settings[broker.id], "its settings")
+        bundle.add_outcome(f"{name}/log-dirs.json", log_dirs[broker.id], "its log directories and replicas")
 
 
-def _add_series(bundle: Bundle, client: Client, broker: Broker) -> None:
-    for span, resolution in (("day", MINUTES), ("week", QUARTERS)):
-        name = f"brokers/{broker.id}/series-{span}.csv"
+def _add_series(bundle: Bundle, client: Client, brokers: Sequence[Broker]) -> None:
+    addresses = {each.id: Address(each.host, each.port) for each in brokers}
+    resolutions = {"day": MINUTES, "week": QUARTERS}
+
+    def ask(key: tuple[int, str]) -> SeriesReply | None:
+        broker, span = key
+        resolution = resolutions[span]
         call = ReadSeries(
             resolution=resolution, count=POINTS_KEPT[resolution], with_topics=True, with_groups=True, with_node=True
         )
-        try:
-            if (reply := ask_series(client, Address(broker.host, broker.port), call)) is not None:
-                bundle.add_text(name, format_csv(reply), f"its time series of the last {span}")
-        except ClientError as error:
-            bundle.missing.append(f"{name}: {error}")
+        return ask_series(client, addresses[broker], call)
+
+    for (broker, span), reply in client.map_outcomes(ask, list(product(addresses, resolutions))).items():
+        name = f"brokers/{broker}/series-{span}.csv"
+        if isinstance(reply, ClientError):
+            bundle.missing.append(f"{name}: {reply}")
+        elif reply is not None:
+            bundle.add_text(name, format_csv(reply), f"its time series of the last {span}")
 
 
 def _versions(client: Client, address: Address) -> dict[str, Any]:
@@ -235,33 +252,33 @@ def _topics(bundle: Bundle, client: Client, names: Sequence[str]) -> dict[str, A
 
 def _groups(client: Client, brokers: list[int]) -> dict[str, Any]:
     states = client.retry(lambda: states_of(client, brokers))
-    found: dict[str, Any] = {}
-    for group in sorted(states)[:GROUPS_MAX]:
-        found[group] = {"state": states[group]}
-        try:
-            described = find_group(client, group)
-            if described is None:
-                continue
-            positions = positions_of(client, group, described.type)
-        except ClientError as error:
-            found[group]["error"] = str(error)
-            continue
-        found[group] |= {
-            "type": described.type,
-            "coordinator": described.coordinator.id,
-            "assignor": described.assignor,
-            "members": [
-                {
-                    "client_id": each.client_id,
-                    "instance_id": each.instance_id,
-                    "host": each.host,
-                    "assignment": [str(part) for part in each.assignment],
-                }
-                for each in described.members
-            ],
-            "positions": {str(partition): each.offset for partition, each in positions.items()},
-        }
-    return found
+    described = client.map_outcomes(partial(_describe_group, client), sorted(states)[:GROUPS_MAX])
+    return {
+        group: {"state": states[group], **({"error": str(each)} if isinstance(each, ClientError) else each)}
+        for group, each in described.items()
+    }
+
+
+def _describe_group(client: Client, group: str) -> dict[str, Any]:
+    described = find_group(client, group)
+    if described is None:
+        return {}
+    positions = positions_of(client, group, described.type)
+    return {
+        "type": described.type,
+        "coordinator": described.coordinator.id,
+        "assignor": described.assignor,
+        "members": [
+            {
+                "client_id": each.client_id,
+                "instance_id": each.instance_id,
+                "host": each.host,
+                "assignment": [str(part) for part in each.assignment],
+            }
+            for each in described.members
+        ],
+        "positions": {str(partition): each.offset for partition, each in positions.items()},
+    }
 
 
 def _add_page(bundle: Bundle, page: NodePage) -> None:

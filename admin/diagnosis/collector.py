@@ -403,7 +403,7 @@ class SnapshotCollector:
         reader.failed_brokers = silent_brokers
         groups = [each.id for each in reader.groups(types=[SHARE])]
         names = topics_of_groups(client, groups[:TOPICS_LOOKED_UP_MAX])
-        checked = {name: check_topic(client, name) for name in set(names.values())}
+        checked = client.map_by_key(partial(check_topic, client), set(names.values()))
         for group, name in names.items():
             if problem := checked[name].problem:
                 self.snapshot.dead_letter_problems[group] = problem

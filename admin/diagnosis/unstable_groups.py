@@ -72,8 +72,7 @@ def states_of(client: Client, brokers: list[int]) -> dict[str, str]:
 
 def _list_groups(client: Client, brokers: list[int]) -> list[ListGroupsResponse.ListedGroup]:
     found = []
-    for broker in brokers:
-        response = client.ask(ListGroupsRequest(), ListGroupsResponse, broker)
+    for response in client.map(lambda broker: client.ask(ListGroupsRequest(), ListGroupsResponse, broker), brokers):
         check(response.error_code)
         found += response.groups
     return found

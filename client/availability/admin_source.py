@@ -88,22 +88,23 @@ class _AdminSource:
     async def directories(self, brokers: Set[int]) -> Mapping[int, Sequence[Directory]]:
         client = self._client
         client.retry(client.fresh_view)
-        found = {}
-        for broker in sorted(brokers):
-            with client.timeout(BROKER_TIMEOUT_S):
-                directories, failures = describe_log_dirs(client, [broker])
-            if not failures:
-                found[broker] = directories
-            elif not isinstance(failures[broker], UnreachableError):
-                raise failures[broker]
-        return found
+        with client.timeout(BROKER_TIMEOUT_S):
+            found, failures = describe_log_dirs(client, sorted(brokers))
+        for _, error in sorted(failures.items()):
+            if not isinstance(error, UnreachableError):
+                raise error
+        return {
+            broker: [each for each in found if each.broker == broker] for broker in sorted(brokers - failures.keys())
+        }
 
     async def health(self, brokers: Set[int]) -> Mapping[int, HealthReport]:
-        found = {}
-        for broker in sorted(brokers):
+        def ask(broker: int) -> HealthReport | None:
             with suppress(UnreachableError), self._client.timeout(BROKER_TIMEOUT_S):
-                found[broker] = (ask_health(self._client, broker) or HealthStatus()).report
-        return found
+                return (ask_health(self._client, broker) or HealthStatus()).report
+            return None
+
+        found = self._client.map_by_key(ask, sorted(brokers))
+        return {broker: report for broker, report in found.items() if report is not None}
 
     async def partitions(self) -> Sequence[PartitionState]:
         client = self._client

@@ -170,14 +170,11 @@ def _print_problems(problems: list[str]) -> None:
 
 
 def _status_of_cluster(options: argparse.Namespace) -> int:
-    from client.configs import BROKER, Resource, describe_configs
+    from client.configs import describe_broker_configs
 
-    configs = []
     with client_of(options) as client:
-        for broker_id in client.view().nodes:
-            resource = Resource(BROKER, str(broker_id))
-            configs.append({each.name: each.value or "" for each in describe_configs(client, [resource])[resource]})
-    status = backup_status(configs)
+        found = describe_broker_configs(client, client.view().nodes)
+    status = backup_status([{each.name: each.value or "" for each in entries} for entries in found.values()])
     if status is None:
         raise ClientError("This cluster makes no backup: set barnabas.backup.url on its brokers")
     row = {

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
+from functools import partial
 from typing import Final, NamedTuple
 
 from client.any_group import describe_of_type
@@ -163,10 +164,9 @@ class GroupTool(NamedTuple):
         groups of other types."""
         own = groups if self.type == CONSUMER else {each.id for each in self.listed(client)}
         failed = {group: f"Group '{group}' is not a {self.type} group." for group in groups if group not in own}
-        for group in (each for each in groups if each in own):
-            try:
-                delete_group(client, group)
-            except ClientError as error:
+        outcomes = client.map_outcomes(partial(delete_group, client), [each for each in groups if each in own])
+        for group, error in outcomes.items():
+            if error is not None:
                 failed[group] = exception(error.code) if isinstance(error, RefusedError) else str(error)
         deleted = [each for each in groups if each not in failed]
         self._report(escape(separator.join(deleted)), failed)

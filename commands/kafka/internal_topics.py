@@ -7,7 +7,7 @@ Streams.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Mapping
 from typing import Final
 
 from client.any_group import find_of_type
@@ -23,13 +23,17 @@ _ENDING: Final = re.compile(
 )
 
 
-def of(client: Client, group: str) -> list[str]:
-    """Returns the existing ones of a group. A source topic that serves as a changelog is not among them."""
-    found = find_of_type(client, group, STREAMS)
-    if found is None or found.topology is None:
-        return []
-    topology = found.topology
-    return inferred(group, sorted((topology.partitions.keys() & topology.internal) - {*topology.sources}))
+def of(client: Client, groups: Collection[str]) -> dict[str, list[str]]:
+    """Returns the existing ones of each group. A source topic that serves as a changelog is not among them."""
+
+    def find(group: str) -> list[str]:
+        found = find_of_type(client, group, STREAMS)
+        if found is None or found.topology is None:
+            return []
+        topology = found.topology
+        return sorted((topology.partitions.keys() & topology.internal) - {*topology.sources})
+
+    return {group: inferred(group, topics) for group, topics in zip(groups, client.map(find, groups), strict=True)}
 
 
 def inferred(group: str, topics: Iterable[str]) -> list[str]:
@@ -46,13 +50,14 @@ def inferred(group: str, topics: Iterable[str]) -> list[str]:
     return own
 
 
-def delete(client: Client, group: str, topics: Iterable[str]) -> bool:
-    """Returns whether all topics are deleted, and prints an error for each other one."""
-    is_done = True
-    for topic in topics:
-        try:
-            delete_topics(client, [topic])
-        except RefusedError as error:
-            is_done = False
+def delete(client: Client, topics: Mapping[str, Iterable[str]]) -> list[str]:
+    """Returns the groups whose topics are all deleted, and prints an error for each other topic."""
+    pairs = [(group, topic) for group, of_group in topics.items() for topic in of_group]
+    failed = set()
+    for (group, _), error in client.map_outcomes(lambda pair: delete_topics(client, [pair[1]]), pairs).items():
+        if isinstance(error, RefusedError):
+            failed.add(group)
             print(f"\nError: Deleting internal topics for group '{escape(group)}' failed due to {escape(str(error))}")
-    return is_done
+        elif error is not None:
+            raise error
+    return [group for group in topics if group not in failed]

@@ -44,7 +44,7 @@ def run(arguments: Sequence[str]) -> int:
                 f"Current existent brokers: {joined(running)}"
             )
         print("Querying brokers for log directories information", flush=True)
-        found = [{"broker": each, "logDirs": _directories(client, each, topics)} for each in brokers]
+        found = list(client.map(lambda each: {"broker": each, "logDirs": _directories(client, each, topics)}, brokers))
     print(f"Received log directory information from brokers {joined(brokers)}")
     print(json.dumps({"brokers": found, "version": 1}, separators=(",", ":")))
     return 0

@@ -16,7 +16,7 @@ from admin.balance import reassignment, throttle
 from admin.balance.layout import PlanError
 from client.broker_hosts import ask_hosts
 from client.client import Client
-from client.configs import BROKER, TOPIC, Resource, alter_configs
+from client.configs import BROKER, Resource, alter_configs
 from client.errors import ClientError, RefusedError
 from client.reassignments import reassign, reassignments
 from client.topics import describe_topics, topic_names
@@ -43,7 +43,7 @@ from commands.kafka.partition_files import (
 from common.escaping import escape, escape_lines
 from common.machines import Topology
 from protocol.ids import TopicPartition
-from protocol.throttled_replicas import DIRECTORY_RATE, RATES, REPLICAS
+from protocol.throttled_replicas import DIRECTORY_RATE, RATES
 
 OPTIONS: Final = Options(
     "kafka-reassign-partitions",
@@ -163,12 +163,10 @@ def _set_throttles(client: Client, options: ParsedOptions, copies: throttle.Copi
     if rate >= 0:
         throttle.set_lists(client, copies, [])
         copying = {broker for both in copies.values() for each in both for broker in each}
-        for broker in sorted(copying.intersection(client.retry(client.view).nodes)):
-            alter_configs(client, Resource(BROKER, str(broker)), dict.fromkeys(RATES, str(rate)))
+        throttle.set_rates(client, sorted(copying.intersection(client.retry(client.view).nodes)), RATES, rate)
         print(f"The inter-broker throttle limit was set to {rate} B/s")
     if directory_rate >= 0:
-        for broker in moving:
-            alter_configs(client, Resource(BROKER, str(broker)), {DIRECTORY_RATE: str(directory_rate)})
+        throttle.set_rates(client, moving, [DIRECTORY_RATE], directory_rate)
         print(f"The replica-alter-dir throttle limit was set to {directory_rate} B/s")
 
 
@@ -220,11 +218,10 @@ def _clear_throttles(client: Client, options: ParsedOptions, targets: Assignment
         return
     brokers, topics = sorted(client.retry(client.view).nodes), sorted({name.topic for name in targets})
     print(f"Clearing broker-level throttles on {_plural('broker', brokers)} {joined(brokers)}")
-    for broker in brokers:
-        alter_configs(client, Resource(BROKER, str(broker)), {}, [*RATES, DIRECTORY_RATE])
+    keys = [*RATES, DIRECTORY_RATE]
+    client.map_by_key(lambda broker: alter_configs(client, Resource(BROKER, str(broker)), {}, keys), brokers)
     print(f"Clearing topic-level throttles on {_plural('topic', topics)} {escape(joined(topics))}")
-    for topic in set(topics).intersection(topic_names(client)):
-        alter_configs(client, Resource(TOPIC, topic), {}, REPLICAS)
+    throttle.remove_lists(client, set(topics).intersection(topic_names(client)))
 
 
 def _read_targets(client: Client, options: ParsedOptions) -> tuple[dict[TopicPartition, list[int]], DirectoryMoves]:

@@ -40,8 +40,7 @@ def _act(client: Client, action: str, options: ParsedOptions) -> None:
         case "list":
             TOOL.print_list(client, options)
         case "describe":
-            for group in [TOOL.described(client, name) for name in sorted(TOOL.named(client, options))]:
-                _describe(client, group, options)
+            _describe(client, sorted(TOOL.named(client, options)), options)
         case "delete":
             TOOL.delete(client, TOOL.named(client, options), "', '")
         case "reset-offsets":
@@ -50,17 +49,20 @@ def _act(client: Client, action: str, options: ParsedOptions) -> None:
             _delete_offsets(client, options.needed("group"), options.values("topic"))
 
 
-def _describe(client: Client, group: Group, options: ParsedOptions) -> None:
+def _describe(client: Client, names: Sequence[str], options: ParsedOptions) -> None:
+    groups = list(client.map(lambda name: TOOL.described(client, name), names))
     is_verbose = options.has("verbose")
     if not options.has("members") and not options.has("state"):
-        print_apart(_offsets(client, group, is_verbose))
+        for table in client.map(lambda group: _offsets(client, group, is_verbose), groups):
+            print_apart(table)
         return
-    if group.state == EMPTY:
-        print(f"\nShare group '{escape(group.id)}' has no active members.", file=sys.stderr)
-    if options.has("state"):
-        print_apart(_state(group, is_verbose))
-    elif group.members:
-        print_apart(_members(group, is_verbose))
+    for group in groups:
+        if group.state == EMPTY:
+            print(f"\nShare group '{escape(group.id)}' has no active members.", file=sys.stderr)
+        if options.has("state"):
+            print_apart(_state(group, is_verbose))
+        elif group.members:
+            print_apart(_members(group, is_verbose))
 
 
 def _offsets(client: Client, group: Group, is_verbose: bool) -> list[str]:

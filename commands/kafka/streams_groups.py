@@ -54,8 +54,8 @@ def _act(client: Client, action: str, options: ParsedOptions) -> None:
         case "list":
             TOOL.print_list(client, options)
         case "describe":
-            for name in TOOL.named(client, options):
-                _describe(client, TOOL.described(client, name), options)
+            for table in client.map(lambda name: _describe(client, name, options), TOOL.named(client, options)):
+                print("".join(f"{line}\n" for line in table), end="")
         case "delete":
             _delete(client, TOOL.named(client, options), options)
         case "reset-offsets":
@@ -69,9 +69,9 @@ def _act(client: Client, action: str, options: ParsedOptions) -> None:
 
 def _delete(client: Client, groups: Sequence[str], options: ParsedOptions) -> None:
     # A deleted group has no topology any more.
-    topics = {group: internal_topics.of(client, group) for group in groups if options.has("delete-all-internal-topics")}
+    topics = internal_topics.of(client, groups) if options.has("delete-all-internal-topics") else {}
     deleted = [group for group in TOOL.delete(client, groups, "', '") if topics.get(group)]
-    if cleared := [group for group in deleted if internal_topics.delete(client, group, topics[group])]:
+    if cleared := internal_topics.delete(client, {group: topics[group] for group in deleted}):
         names = escape("', '".join(cleared))
         print(f"Deletion of associated internal topics of the streams groups ('{names}') was successful.")
 
@@ -80,24 +80,22 @@ def _reset(client: Client, options: ParsedOptions) -> None:
     for name in ("delete-all-internal-topics", "delete-internal-topic"):
         if options.has(name) and not options.has("execute"):
             raise OPTIONS.usage(f"Option [{name}] takes [execute] when [reset-offsets] is used.")
-    for group in reset(client, TOOL, TOOL.named(client, options), options):
-        if options.has("delete-all-internal-topics"):
-            topics = internal_topics.of(client, group)
-        else:
-            topics = internal_topics.inferred(group, options.values("delete-internal-topic"))
-        internal_topics.delete(client, group, topics)
+    groups = reset(client, TOOL, TOOL.named(client, options), options)
+    if options.has("delete-all-internal-topics"):
+        topics = internal_topics.of(client, groups)
+    else:
+        topics = {group: internal_topics.inferred(group, options.values("delete-internal-topic")) for group in groups}
+    internal_topics.delete(client, topics)
 
 
-def _describe(client: Client, group: Group, options: ParsedOptions) -> None:
-    is_verbose = options.has("verbose")
+def _describe(client: Client, name: str, options: ParsedOptions) -> list[str]:
+    group, is_verbose = TOOL.described(client, name), options.has("verbose")
     if options.has("state"):
-        if group.state == EMPTY:
-            print(f"\nError: Streams group '{escape(group.id)}' has no active members.")
-        print(*_state(group, is_verbose), sep="\n")
-    elif group.members:
-        print(
-            *(_members(group, is_verbose) if options.has("members") else _offsets(client, group, is_verbose)), sep="\n"
-        )
+        error = f"\nError: Streams group '{escape(group.id)}' has no active members."
+        return [*([error] if group.state == EMPTY else []), *_state(group, is_verbose)]
+    if not group.members:
+        return []
+    return _members(group, is_verbose) if options.has("members") else _offsets(client, group, is_verbose)
 
 
 def _offsets(client: Client, group: Group, is_verbose: bool) -> list[str]:

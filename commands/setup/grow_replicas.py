@@ -167,11 +167,10 @@ class ReplicaGrowth:
             own = {name: each.value if each.is_own else None for name, each in self._read_minimums().items()}
             return [name for name, value in wanted.items() if own.get(name, value) != value]
 
-        def change() -> None:
-            for name in find_pending():
-                changes = {} if wanted[name] is None else {MIN_ISR: str(wanted[name])}
-                alter_configs(client, Resource(TOPIC, name), changes, {MIN_ISR} - changes.keys())
+        def change(name: str) -> None:
+            changes = {} if wanted[name] is None else {MIN_ISR: str(wanted[name])}
+            alter_configs(client, Resource(TOPIC, name), changes, {MIN_ISR} - changes.keys())
 
         if wanted:
-            retry(client, change)
+            retry(client, lambda: client.map_by_key(change, find_pending()))
             wait_until_clear(lambda: f"the new {MIN_ISR} is not in effect yet" if find_pending() else None)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable
-from contextlib import suppress
+from functools import partial
 from typing import Final
 
 from admin.diagnosis.broker_clients import led_partitions
@@ -148,24 +148,20 @@ class _Sampler:
         )
 
     def _fetch_time_lags(self, snapshot: Snapshot, sample: OffsetSample) -> None:
-        self._time_lags = {}
-        for broker in snapshot.brokers:
-            if sample.states and broker.id not in sample.silent:
-                with suppress(ClientError):  # The list shows them as missing.
-                    self._time_lags |= {each.group: each.total for each in ask_time_lags(self._client, broker.id)}
+        asked = [each.id for each in snapshot.brokers if sample.states and each.id not in sample.silent]
+        # The list shows those of a broker that fails as missing.
+        found = self._client.map_successes(partial(ask_time_lags, self._client), asked)
+        self._time_lags = {each.group: each.total for of_broker in found.values() for each in of_broker}
 
     def _fetch_log_sizes(self, snapshot: Snapshot, sample: OffsetSample) -> None:
-        starts: dict[TopicPartition, int] = {}
-        for broker in snapshot.brokers:
-            wanted = dict.fromkeys(led_partitions(snapshot, broker.id), EARLIEST)
-            if wanted and broker.id not in sample.silent:
-                try:
-                    starts |= {
-                        each: given.offset for each, given in offsets_from(self._client, broker.id, wanted).items()
-                    }
-                except ClientError:
-                    continue  # The next poll reports the broker as unresponsive.
-        self._starts = starts
+        wanted = {
+            broker.id: dict.fromkeys(led, EARLIEST)
+            for broker in snapshot.brokers
+            if broker.id not in sample.silent and (led := led_partitions(snapshot, broker.id))
+        }
+        # The next poll reports a broker that fails as unresponsive.
+        starts = self._client.map_successes(lambda broker: offsets_from(self._client, broker, wanted[broker]), wanted)
+        self._starts = {each: given.offset for of_broker in starts.values() for each, given in of_broker.items()}
         leaders = {
             TopicPartition(topic.name, each.number): each.leader
             for topic in snapshot.topics

@@ -116,6 +116,7 @@ class FaultyCluster:
         client = mock.MagicMock(of_controllers=False)
         client.__enter__.return_value = client
         client.retry = lambda attempt: attempt()
+        client.map_by_key = lambda call, keys: {key: call(key) for key in keys}
         replaced = {
             "admin.balance.observe.everything": self._everything,
             "client.availability.admin_source.all_topics": self._topics,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 from contextlib import suppress
+from functools import partial
 
 from admin.cluster_info import quorum_rows, release_of
 from client.client import Client
@@ -52,12 +53,13 @@ def info_of(client: Client) -> Row:
     view = client.retry(client.view)
     features = describe_features(client)
     quorum = _quorum(client)
+    registered = sorted(brokers(client), key=lambda each: each.broker_id)
     return {
         "cluster": view.cluster_id,
         # KRaft brokers name an arbitrary broker as the controller, for old clients.
         "controller": view.controller_id if quorum is None else quorum[0].leader_id,
         "version": release_of(features.get(METADATA_VERSION), is_highest=False),
-        "brokers": [_broker_row(client, each) for each in sorted(brokers(client), key=lambda each: each.broker_id)],
+        "brokers": list(client.map(partial(_broker_row, client), registered)),
         "quorum": [] if quorum is None else quorum_rows(*quorum),
         "features": [
             {"feature": name, "level": each.level, "highest": each.highest} for name, each in features.items()

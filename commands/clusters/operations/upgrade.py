@@ -42,7 +42,7 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _features_by_broker(client: Client) -> dict[int, dict[str, Feature]]:
-    by_broker = {broker: describe_features(client, broker) for broker in sorted(client.retry(client.view).nodes)}
+    by_broker = client.map_by_key(lambda each: describe_features(client, each), sorted(client.retry(client.view).nodes))
     if not any(by_broker.values()):
         raise ClientError("This cluster has no feature levels: only KRaft has them")
     return by_broker

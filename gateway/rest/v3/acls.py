@@ -96,8 +96,7 @@ def _create(call: Call, acls: list[dict[str, str]]) -> Response:
 def _delete(call: Call, cluster: Cluster) -> Resource:
     _require(_query(call), _WORDS)  # A forgotten query must not delete all ACLs.
     found = list(_find_matching(call))
-    for pattern, entry in found:
-        delete_acls(call.client, pattern, [entry])
+    call.client.map_by_key(lambda acl: delete_acls(call.client, acl[0], [acl[1]]), found)
     return {"data": [_acl(cluster, *each) for each in found]}
 
 

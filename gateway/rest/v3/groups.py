@@ -56,7 +56,7 @@ def _group(cluster: Cluster, group: Group) -> Resource:
 
 def _groups(call: Call, cluster: Cluster) -> Iterator[Resource]:
     groups = list_completely(call.client, GROUP_METADATA_TOPIC, lambda: list_groups(call.client))
-    found = (_find_group(call, each.id) for each in groups)
+    found = call.client.map(lambda each: _find_group(call, each.id), groups)
     return (_group(cluster, group) for group in found if group is not None)
 
 
