@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-EDITION: Final = 13
+EDITION: Final = 14
 """Increase this, here and in module.c, when a function of the extension is changed or added."""
 
 MISSING: Final = (

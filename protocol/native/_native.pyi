@@ -7,7 +7,9 @@ from protocol.wire import Buffer
 Checksum: TypeAlias = Callable[[Buffer, int, int], int]
 
 edition: int
+has_crc_instructions: bool
 
+def crc32c(data: Buffer, force_tables: bool, /) -> int: ...
 def walk(
     payload: Buffer,
     count: int,

@@ -1,8 +1,8 @@
 /* The C extension: byte loops for which Python is too slow. It is optional; a node behaves the same without it.
  *
  * Each job has its own file. They are included below as one translation unit, so that the compiler inlines across them.
- * State is kept only in objects that Python owns. The GIL is held while parsing, which takes microseconds, and released
- * around file and socket calls that may block. ops/build_native.py builds it against the limited API of Python 3.11.
+ * State that changes is kept only in objects that Python owns. The GIL is held while parsing, which takes microseconds, and
+ * released around file and socket calls that may block. ops/build_native.py builds it against the limited API of Python 3.11.
  */
 #define _GNU_SOURCE
 #define PY_SSIZE_T_CLEAN
@@ -37,6 +37,7 @@ static int truncate_bytes(PyObject **bytes, Py_ssize_t size)
 }
 
 #include "cursor.c"
+#include "crc.c"
 #include "batch.c"
 #include "walk.c"
 #include "verify.c"
@@ -71,6 +72,7 @@ static PyMethodDef methods[] = {
     {"read_cached", read_cached, METH_VARARGS, read_cached_doc},
 #endif
 #endif
+    {"crc32c", compute_crc32c, METH_VARARGS, crc32c_doc},
     {"verify_batches", verify_batches, METH_VARARGS, verify_batches_doc},
     {"scan_run", scan_run, METH_VARARGS, scan_run_doc},
     {"mark_reachable", mark_reachable, METH_VARARGS, mark_reachable_doc},
@@ -100,14 +102,17 @@ static PyMethodDef methods[] = {
 };
 
 /* __init__.py checks this number. Increase it when a function is changed or added. */
-enum { EDITION = 13 };
+enum { EDITION = 14 };
 
-static int set_edition(PyObject *module)
+static int initialize_module(PyObject *module)
 {
+    initialize_crc();
+    if (PyModule_AddObjectRef(module, "has_crc_instructions", has_crc_instructions ? Py_True : Py_False) < 0)
+        return -1;
     return PyModule_AddIntConstant(module, "edition", EDITION);
 }
 
-static PyModuleDef_Slot slots[] = {{Py_mod_exec, (void *)set_edition}, {0, NULL}};
+static PyModuleDef_Slot slots[] = {{Py_mod_exec, (void *)initialize_module}, {0, NULL}};
 
 static struct PyModuleDef module = {
     PyModuleDef_HEAD_INIT,

@@ -22,12 +22,12 @@ typedef struct {
     Series series[SERIES_SLOTS];
 } Run;
 
-static int continues_run(const Run *run, const Batch *batch, const uint8_t *end, uint32_t table[256])
+static int continues_run(const Run *run, const Batch *batch, const uint8_t *end)
 {
     return batch->magic == 2 && (int32_t)read_big(batch->header + BATCH_PREFIX_BYTES, 4) == run->leader_epoch &&
            (run->allows_gaps ? batch->base_offset >= run->next_offset : batch->base_offset == run->next_offset) &&
            batch->last_offset_delta >= 0 && batch->base_offset - run->base_offset <= INT32_MAX - batch->last_offset_delta &&
-           crc_of(batch->header + CRC_COVERS_FROM, end, table) == read_big(batch->header + CRC_AT, 4);
+           crc_of(batch->header + CRC_COVERS_FROM, end) == read_big(batch->header + CRC_AT, 4);
 }
 
 /* Lists the batch for the producer state, and strikes out the one that it makes irrelevant. Two producers that share a
@@ -77,9 +77,8 @@ static void add_to_run(Run *run, const Batch *batch)
 
 static void scan_batches(Run *run, Cursor rest)
 {
-    uint32_t table[256] = {0};
     Batch batch;
-    while (take_batch(&rest, &batch) && continues_run(run, &batch, rest.at, table))
+    while (take_batch(&rest, &batch) && continues_run(run, &batch, rest.at))
         add_to_run(run, &batch);
     Py_ssize_t kept = 0;
     for (Py_ssize_t i = 0; i < run->replayed_count; i++)

@@ -1,50 +1,4 @@
-/* The fast path of storage/damage/verification.py. It runs without the GIL, so it cannot call Python's checksum function. */
-#if defined(__x86_64__)
-#define CRC_TARGET __attribute__((target("sse4.2")))
-#define HAS_CRC __builtin_cpu_supports("sse4.2")
-#define CRC_WORD __builtin_ia32_crc32di
-#define CRC_BYTE __builtin_ia32_crc32qi
-#elif defined(__ARM_FEATURE_CRC32)
-#include <arm_acle.h>
-#define CRC_TARGET
-#define HAS_CRC 1
-#define CRC_WORD __crc32cd
-#define CRC_BYTE __crc32cb
-#endif
-
-#ifdef HAS_CRC
-CRC_TARGET static uint32_t crc_by_instruction(const uint8_t *at, const uint8_t *end)
-{
-    uint64_t crc = UINT32_MAX, word;
-#pragma GCC unroll 4
-    for (; end - at >= 8; at += 8) {
-        memcpy(&word, at, 8);
-        crc = CRC_WORD(crc, word);
-    }
-    while (at < end)
-        crc = CRC_BYTE((uint32_t)crc, *at++);
-    return ~(uint32_t)crc;
-}
-#endif
-
-/* `table` begins as zeros, and is filled when it is first needed. */
-static uint32_t crc_of(const uint8_t *at, const uint8_t *end, uint32_t table[256])
-{
-#ifdef HAS_CRC
-    if (HAS_CRC)
-        return crc_by_instruction(at, end);
-#endif
-    for (uint32_t byte = 0; table[255] == 0; byte++) {
-        uint32_t value = byte;
-        for (int bit = 0; bit < 8; bit++)
-            value = (value >> 1) ^ (value & 1 ? 0x82F63B78u : 0);
-        table[byte] = value;
-    }
-    uint32_t crc = UINT32_MAX;
-    while (at < end)
-        crc = table[(crc ^ *at++) & 0xFF] ^ (crc >> 8);
-    return ~crc;
-}
+/* The fast path of storage/damage/verification.py. It runs without the GIL. */
 
 typedef struct {
     long long position, next_offset, max_timestamp;
@@ -112,7 +66,7 @@ static int track_transaction(Verification *state, const Batch *batch)
 }
 
 /* Returns 0, and changes nothing, unless the batch and its index entries are as expected. */
-static int verify_batch(Verification *state, const Batch *batch, Cursor rest, uint32_t table[256])
+static int verify_batch(Verification *state, const Batch *batch, Cursor rest)
 {
     if (batch->magic != 2 || (int32_t)read_big(batch->header + 12, 4) != state->epoch || batch->last_offset_delta < 0 ||
         batch->base_offset < state->next_offset || batch->base_offset >= state->end_offset - batch->last_offset_delta)
@@ -122,7 +76,7 @@ static int verify_batch(Verification *state, const Batch *batch, Cursor rest, ui
         !(state->allows_gaps && rest.end - rest.at >= 8 && (int64_t)read_big(rest.at, 8) > last_offset))
         return 0;
     uint32_t crc = (uint32_t)read_big(batch->header + CRC_AT, 4);
-    if (crc_of(batch->header + CRC_COVERS_FROM, rest.at, table) != crc)
+    if (crc_of(batch->header + CRC_COVERS_FROM, rest.at) != crc)
         return 0;
     const int32_t *positions = state->positions.buf, *offsets = state->offsets.buf, *time_offsets = state->time_offsets.buf;
     const int64_t *timestamps = state->timestamps.buf;
@@ -162,10 +116,9 @@ static PyObject *verify_batches(PyObject *module, PyObject *args)
         s.open_count <= s.open.len / 16 && s.offsets.len == s.positions.len && s.timestamps.len == 2 * s.time_offsets.len &&
         has_room_for_digests(&s)) {
         Py_BEGIN_ALLOW_THREADS
-        uint32_t table[256] = {0};
         Cursor rest = {data.buf, (const uint8_t *)data.buf + data.len};
         Batch batch;
-        while (take_batch(&rest, &batch) && verify_batch(&s, &batch, rest, table))
+        while (take_batch(&rest, &batch) && verify_batch(&s, &batch, rest))
             ;
         Py_END_ALLOW_THREADS
     }

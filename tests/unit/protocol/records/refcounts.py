@@ -47,7 +47,7 @@ def collect_calls(native, file, sender):
                 run(recorder, array("B", variant))
     key_map = bytearray(64 + 24 * 64)
     native.new_key_map(key_map, bytes(16), 64, 40)
-    calls = [*recorder.calls, ("key_map_size", (key_map,))]
+    calls = [*recorder.calls, ("key_map_size", (key_map,)), ("crc32c", (key_map, False))]
     calls += [("mark_reachable", ([ring := []], {}, 1)), ("freeze_young", (gc.get_objects, gc.freeze))]
     ring.extend([each] for each in range(2 * REPEATS))
     for batch in compiled.batches()[:3]:
