@@ -3,20 +3,33 @@
 #   barnabas topic create events -c remote.storage.enable=true -c segment.bytes=1048576 -c local.retention.ms=1000
 # Console: http://localhost:9480. Schema registry: http://localhost:8481; from other containers: http://node:8081.
 # Bootstrap server, from this host: localhost:9092; from other containers of the network: node:19092.
-# The S3 server's console, with the keys below: http://localhost:9001. Ports are opened on this host only.
+# Ports are opened on this host only.
 name: barnabas-tiered
 
 services:
   s3:
-    image: ${MINIO_IMAGE:-minio/minio:RELEASE.2025-01-20T14-49-07Z}
+    image: ${S3_IMAGE:-versity/versitygw:v1.8.0}
     restart: unless-stopped
-    # A folder in the data directory is a bucket.
-    entrypoint: ["sh", "-c", "mkdir -p /data/tiered && exec minio server /data --console-address :9001"]
+    # A folder in the data directory is a bucket, and a file is an object. MinIO has another layout, in which this server
+    # would find none of the node's segments.
+    entrypoint:
+      - sh
+      - -ec
+      - |
+        if [ -d /data/.minio.sys ]; then
+          echo "MinIO has written the volume s3, and only MinIO can read it. Nothing was changed. To keep the data, run:" >&2
+          echo "  docker compose -f docker-compose.tiered.yml -f ops/compose/minio.yml up -d --wait --build" >&2
+          exit 1
+        fi
+        mkdir -p /data/tiered
+        exec versitygw --port :9000 --health /health --keep-alive --quiet posix /data
+    healthcheck:
+      test: [CMD, wget, -q, -Y, "off", -O, /dev/null, "http://127.0.0.1:9000/health"]
+      interval: 2s
+      start_period: 30s
     environment:
-      MINIO_ROOT_USER: ${S3_ACCESS_KEY:-barnabas}
-      MINIO_ROOT_PASSWORD: ${S3_SECRET_KEY:-barnabas-example}
-      MINIO_UPDATE: "off"
-    ports: ["127.0.0.1:${S3_CONSOLE_PORT:-9001}:9001"]
+      ROOT_ACCESS_KEY: ${S3_ACCESS_KEY:-barnabas}
+      ROOT_SECRET_KEY: ${S3_SECRET_KEY:-barnabas-example}
     volumes: ["s3:/data"]
 
   node: &node
@@ -30,8 +43,8 @@ services:
     tmpfs: [/tmp]
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
-    # The node serves while the store is still starting, and copies later.
-    depends_on: [s3]
+    # So that `up` fails if the S3 server refuses its volume.
+    depends_on: {s3: {condition: service_healthy}}
     environment:
       KAFKA_LISTENERS: INTERNAL://:19092,EXTERNAL://:9092
       KAFKA_ADVERTISED_LISTENERS: INTERNAL://node:19092,EXTERNAL://localhost:${NODE_PORT:-9092}

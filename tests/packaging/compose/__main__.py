@@ -3,7 +3,7 @@
     cluster         docker-compose.yml: three nodes and Prometheus, each killed under load
     secure          docker-compose.secure.yml: its user gets in, and nobody else
     recipes         the recipes of docs/containers.md for one node, and the advice of `doctor`
-    tiered          docker-compose.tiered.yml: records come back from its S3 server (MINIO_IMAGE)
+    tiered          docker-compose.tiered.yml: records come back from its S3 server, which refuses MinIO's volume
     volumes         a volume on the data folder's parent; a cluster that loses one volume, and two
     restore         the loss of all volumes, and the manual's recipe for a restore
     discovery       brokers that find one another in ZooKeeper, under load: new addresses, lost disks, a lost ZooKeeper
@@ -11,8 +11,8 @@
     testcontainers  the modules for Java and Python
 
 Builds the image first. All is removed afterwards, or left running with --keep. Grafana is started only with --grafana:
-its image is large. Where no registry is reached, give the variables PYTHON_IMAGE and PROMETHEUS_IMAGE images that are
-there already.
+its image is large. Where no registry is reached, give the variables PYTHON_IMAGE, PROMETHEUS_IMAGE and S3_IMAGE images
+that are there already.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ import sys
 import time
 import traceback
 
-from tests.packaging.compose import cluster, discovery, files, recipes, restore, secure, testcontainers, volumes
+from tests.packaging.compose import cluster, discovery, files, recipes, restore, secure, testcontainers, tiered, volumes
 from tests.packaging.compose.engine import IMAGE, Check, chosen, docker, say
 
 
@@ -40,6 +40,7 @@ def main() -> int:
         cluster.check(grafana=options.grafana, keep=options.keep),
         secure.check(keep=options.keep),
         *recipes.checks(),
+        *tiered.checks(),
         *volumes.checks(),
         restore.check(keep=options.keep),
         discovery.check(keep=options.keep),

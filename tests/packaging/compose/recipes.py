@@ -1,4 +1,4 @@
-"""The recipes of docs/containers.md from the page's own text, and docker-compose.tiered.yml.
+"""The recipes of docs/containers.md from the page's own text.
 
 Only the names of images, containers and volumes, and the host's ports, are replaced.
 """
@@ -17,14 +17,13 @@ import yaml
 
 from client.schemas.registry import Definition, Registry
 from tests.packaging.compose.cluster import console_page
-from tests.packaging.compose.engine import IMAGE, ROOT, Check, Project, docker, wait_for
+from tests.packaging.compose.engine import IMAGE, Check, Project, docker, wait_for
 from tests.packaging.compose.records import through_host
-from tests.packaging.compose.usage import check_commands, check_watcher, run_recipe
+from tests.packaging.compose.usage import run_recipe
 from tests.support.kafka_commands import Commands
-from tests.support.librdkafka import producer, read_all
+from tests.support.librdkafka import read_all
 from tests.support.manual import blocks
 from tests.support.ports import free_ports
-from tests.support.waiting import DEADLINE_S
 
 
 def checks() -> list[Check]:
@@ -32,7 +31,6 @@ def checks() -> list[Check]:
         Check("recipes/run", _run),
         Check("recipes/listeners", _listeners),
         Check("recipes/port", _other_port),
-        Check("tiered", _tiered),
     ]
 
 
@@ -93,27 +91,3 @@ def _listeners() -> str:
             assert [each.value for each in read_all(f"localhost:{port}", "orders", 1)] == [b"one"]
             assert registry.register("orders-value", Definition('"int"')) == 1
     return "a container writes, the host reads, and the registry works behind other published ports"
-
-
-def _tiered() -> str:
-    file = ROOT / "docker-compose.tiered.yml"
-    ports = dict(
-        zip(("NODE_PORT", "CONSOLE_PORT", "S3_CONSOLE_PORT", "REGISTRY_PORT"), map(str, free_ports(4)), strict=True)
-    )
-    bootstrap, values = f"localhost:{ports['NODE_PORT']}", [b"%10000d" % number for number in range(500)]
-    with Project("tiered", file, ports) as project:
-        run_recipe(project, *blocks("containers", "Tiered storage", "sh"))
-        check_commands(project, "node")
-        check_watcher(project)
-        run_recipe(project, "docker run --rm --network barnabas-tiered_default barnabas doctor -b node:19092")
-        registry = f"http://localhost:{ports['REGISTRY_PORT']}"
-        assert "app.node" in Commands(bootstrap).text(f"schema list --schema-registry {registry}")
-        writer = producer(bootstrap)
-        for value in values:
-            writer.produce("events", value)
-        assert writer.flush(DEADLINE_S) == 0
-        listing = ("exec", "--no-TTY", "node", "ls", "/var/lib/barnabas/data/events-0")
-        wait_for(lambda: f"{0:020}.log" not in project.compose(*listing).split(), "the first segment is only remote")
-        assert [each.value for each in read_all(bootstrap, "events", 1)] == values
-        assert "events" in console_page(f"localhost:{ports['CONSOLE_PORT']}", "topics")
-    return f"{len(values)} records are read back, the first ones from the S3 server"
