@@ -75,6 +75,13 @@ class GeneratedFilesHook(BuildHookInterface):  # type: ignore[misc]
         self._add_version(root, Path(self._built.name), build_data)
         if self.target_name == "wheel":
             self._add_extension(root, Path(self._built.name), build_data)
+        else:
+            self._mark_dependencies_dynamic()
+
+    def _mark_dependencies_dynamic(self) -> None:
+        """Hatchling and uv trust a list in an sdist's PKG-INFO, which would be that of the system that built it."""
+        self.metadata.core.dependencies.clear()
+        self.metadata.core.dynamic.append("dependencies")
 
     def _add_version(self, root: Path, folder: Path, build_data: dict[str, Any]) -> None:
         text = (root / VERSION_FILE).read_text()

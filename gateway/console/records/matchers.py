@@ -98,7 +98,7 @@ def _literal_matcher(text: str) -> Matcher:
 def _re2() -> Any:
     try:
         import re2
-    except ImportError:  # It has no wheel for musl.
+    except ImportError:  # It has no wheel for musl and older Macs.
         return None
     return re2
 
