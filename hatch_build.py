@@ -1,4 +1,4 @@
-"""Build hooks: the version of a build, its dependencies, and the optional C extension.
+"""Build hooks: the version of a build, its dependencies, its page on PyPI, and the optional C extension.
 
 The extension (see ops/build_native.py) is made for a wheel or an editable install. An editable install has it in the
 checkout. A wheel is made with one of its own, and leaves the checkout as it is: the library there may be another
@@ -8,6 +8,7 @@ installation's, and was perhaps built for another machine.
 from __future__ import annotations
 
 import importlib.util
+import os
 import runpy
 import subprocess
 import sys
@@ -24,6 +25,8 @@ from packaging.tags import platform_tags, sys_tags
 
 ROOT = Path(__file__).resolve().parent
 VERSION_FILE = "common/version.py"
+REPOSITORY_VARIABLE = "RELEASE_REPOSITORY_URL"
+"""Set only in a build that is meant to be published. Some CI services set REPOSITORY_URL, for the user's project."""
 
 
 def source_version(root: Path = ROOT) -> str:
@@ -49,11 +52,25 @@ def build_version(root: Path = ROOT) -> str:
     return version if is_tagged and not is_modified else f"{version}+g{commit[:8]}{'.dirty' if is_modified else ''}"
 
 
-class DependenciesHook(MetadataHookInterface):  # type: ignore[misc]
-    """Names what is installed along with Barnabas. A library that this system has no wheel of would keep the rest from
-    being installed."""
+class MetadataHook(MetadataHookInterface):  # type: ignore[misc]
+    """Provides the fields that pyproject.toml calls dynamic."""
 
     def update(self, metadata: dict[str, Any]) -> None:
+        self._add_dependencies(metadata)
+        if "readme" not in metadata:  # An sdist keeps the page that it was built with.
+            self._add_page(metadata)
+        metadata.setdefault("urls", {})
+
+    def _add_page(self, metadata: dict[str, Any]) -> None:
+        root = Path(self.root)
+        text = (root / "README.md").read_text(encoding="utf-8")
+        if repository := _repository(root, metadata["version"]):
+            text = repository.pypi_page(text)
+            metadata["urls"] = repository.project_urls()
+        metadata["readme"] = {"content-type": "text/markdown", "text": text}
+
+    def _add_dependencies(self, metadata: dict[str, Any]) -> None:
+        """A library that this system has no wheel of would keep the rest from being installed."""
         has_musl = any("musllinux" in tag.platform for tag in sys_tags())
         left_out = self.config["without-musl"] if has_musl else ()
         metadata["dependencies"] = [
@@ -62,7 +79,7 @@ class DependenciesHook(MetadataHookInterface):  # type: ignore[misc]
 
 
 class GeneratedFilesHook(BuildHookInterface):  # type: ignore[misc]
-    """Adds the version of the build to a wheel or an sdist, and the C extension to a wheel."""
+    """Adds the version and the manual's address to a wheel or an sdist, and the C extension to a wheel."""
 
     _built: TemporaryDirectory[str] | None = None
 
@@ -79,12 +96,17 @@ class GeneratedFilesHook(BuildHookInterface):  # type: ignore[misc]
             self._mark_dependencies_dynamic()
 
     def _mark_dependencies_dynamic(self) -> None:
-        """Hatchling and uv trust a list in an sdist's PKG-INFO, which would be that of the system that built it."""
-        self.metadata.core.dependencies.clear()
-        self.metadata.core.dynamic.append("dependencies")
+        """Hatchling and uv trust a list in an sdist's PKG-INFO, which would be that of the system that built it.
+        Hatchling takes the extras alone for such a list too, so they stay only in pyproject.toml."""
+        core = self.metadata.core
+        core.dependencies.clear()
+        core.optional_dependencies.clear()
+        core.dynamic.extend(("dependencies", "optional-dependencies"))
 
     def _add_version(self, root: Path, folder: Path, build_data: dict[str, Any]) -> None:
         text = (root / VERSION_FILE).read_text()
+        if repository := _repository(root, self.metadata.version):
+            text = text.replace('MANUAL_URL = ""', f'MANUAL_URL = "{repository.manual_url}"', 1)
         stamped = folder / "version.py"
         stamped.write_text(text.replace(f'"{source_version(root)}"', f'"{self.metadata.version}"', 1))
         target = f"barnabas/_app/{VERSION_FILE}" if self.target_name == "wheel" else VERSION_FILE
@@ -115,9 +137,18 @@ def _platform() -> str:
     return sysconfig.get_platform().replace("-", "_").replace(".", "_")
 
 
+def _repository(root: Path, version: str) -> Any:
+    url = os.environ.get(REPOSITORY_VARIABLE, "").rstrip("/")
+    return _load_module(root / "ops" / "release" / "published_pages.py").Repository(url, version) if url else None
+
+
 def _build_native(root: Path) -> ModuleType:
+    return _load_module(root / "ops" / "build_native.py")
+
+
+def _load_module(path: Path) -> ModuleType:
     """ops/ is no package of the build environment."""
-    spec = importlib.util.spec_from_file_location("build_native", root / "ops" / "build_native.py")
+    spec = importlib.util.spec_from_file_location(path.stem, path)
     assert spec is not None and spec.loader is not None
     module = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(module)

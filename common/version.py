@@ -3,3 +3,5 @@
 __version__ = "0.7.0.dev0"
 KAFKA_VERSION = "4.4.0"
 """The release of Apache Kafka that this one behaves like."""
+MANUAL_URL = ""
+"""Only a published build knows its repository, and has the address here (hatch_build.py)."""

@@ -14,6 +14,9 @@ from mkdocs.config.defaults import MkDocsConfig
 from mkdocs.structure.files import File, Files
 from mkdocs.structure.pages import Page
 
+from common.version import __version__
+from ops.release.published_pages import Repository
+
 logger = logging.getLogger("mkdocs.hooks")
 
 OUTSIDE_PAGES: Final = {
@@ -50,7 +53,11 @@ def on_files(files: Files, config: MkDocsConfig) -> None:
 
 def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, files: Files) -> str:
     assert page.file.abs_src_path is not None
-    return _LINK.sub(partial(_rewrite_link, Path(page.file.abs_src_path), config), _indent_lists(markdown))
+    source = Path(page.file.abs_src_path).resolve()
+    if repository := _repository(config):
+        path = source.relative_to(Path(config.docs_dir).resolve().parent)
+        markdown = repository.published_page(path.as_posix(), markdown)
+    return _LINK.sub(partial(_rewrite_link, source, config), _indent_lists(markdown))
 
 
 def on_post_build(config: MkDocsConfig) -> None:
@@ -60,6 +67,11 @@ def on_post_build(config: MkDocsConfig) -> None:
         if "#" not in section["location"]:
             section["boost"] = INTRODUCTION_BOOST
     path.write_text(json.dumps(index))
+
+
+def _repository(config: MkDocsConfig) -> Repository | None:
+    url = config.extra["repository"].rstrip("/")
+    return Repository(url, __version__) if url else None
 
 
 def _find_on_site(path: Path, docs: Path) -> str | None:
@@ -79,8 +91,8 @@ def _rewrite_link(source: Path, config: MkDocsConfig, link: re.Match[str]) -> st
         logger.warning("%s links to %s, which does not exist", source.name, link["path"])
         return text
     path = target.relative_to(docs.parent).as_posix()
-    if repository := config.extra["repository"]:
-        return f"[{text}]({repository.rstrip('/')}/blob/HEAD/{path}{anchor})"
+    if repository := _repository(config):
+        return f"[{text}]({repository.file_url(path)}{anchor})"
     return text if path in text else f"{text} (`{path}` in the repository)"
 
 

@@ -17,7 +17,7 @@ hooks: [hooks.py]
 extra_javascript: [site/search.js]
 extra:
   # Not `repo_url`, with which every page would ask GitHub for the repository's stars.
-  repository: !ENV [REPOSITORY_URL, ""]
+  repository: !ENV [RELEASE_REPOSITORY_URL, ""]
 theme:
   name: material
   font: false # It would come from Google.

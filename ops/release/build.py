@@ -17,7 +17,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from hatch_build import build_version, source_version
+from hatch_build import REPOSITORY_VARIABLE, build_version, source_version
 from ops.release import CHART, OUTPUT, ROOT, ReleaseError, lock
 from ops.release.commands import run
 from ops.release.package import build_package
@@ -42,6 +42,8 @@ def check_sources(version: str, tag: str | None) -> None:
         problems.append(f"commit or remove these files, which would be packaged:\n{changes}")
     if tag is not None and (tag != f"v{version}" or not RELEASE.fullmatch(version)):
         problems.append(f"the tag is {tag}, but this checkout builds version {version}")
+    if tag is not None and not os.environ.get(REPOSITORY_VARIABLE):
+        problems.append(f"set {REPOSITORY_VARIABLE}; without it, the page on PyPI has dead links")
     if problems:
         raise ReleaseError("\n".join(problems))
 

@@ -31,8 +31,8 @@ def test_a_dependency_without_a_wheel_excludes_no_other(
     hooks = build_hooks()
     monkeypatch.setattr(hooks, "sys_tags", lambda: [Tag("cp312", "cp312", system), Tag("py3", "none", "any")])
     config = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["hatch"]["metadata"]["hooks"]["custom"]
-    metadata: dict[str, list[str]] = {}
-    hooks.DependenciesHook(str(ROOT), config).update(metadata)
+    metadata = {"version": "1.2.0"}
+    hooks.MetadataHook(str(ROOT), config).update(metadata)
     names = {each.partition(">")[0] for each in metadata["dependencies"]}
     assert "uvloop" in names and ("confluent-kafka" in names) is has_client
 
