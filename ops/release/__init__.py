@@ -1,4 +1,4 @@
-"""The tools behind `make release`, `make lock` and `make publish-containers`. CONTRIBUTING.md has the procedure."""
+"""The tools behind `make release`, `make rehearse`, `make lock` and publishing. CONTRIBUTING.md has the procedure."""
 
 from pathlib import Path
 

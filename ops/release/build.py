@@ -19,7 +19,7 @@ from pathlib import Path
 
 from hatch_build import REPOSITORY_VARIABLE, build_version, source_version
 from ops.release import CHART, OUTPUT, ROOT, ReleaseError, lock
-from ops.release.commands import run
+from ops.release.commands import require, run
 from ops.release.package import build_package
 from ops.release.versions import RELEASE, changelog_problem, chart_version, image_tag, outdated_copies
 
@@ -51,16 +51,9 @@ def check_sources(version: str, tag: str | None) -> None:
 def check_tools() -> None:
     if sys.platform != "linux":
         raise ReleaseError("the wheels are for Linux, and are built and tried there")
-    tools = {
-        "docker info": "the image needs a running Docker",
-        "helm version": "the chart needs Helm",
-        "micromamba --version": "the package needs micromamba",
-    }
-    for command, purpose in tools.items():
-        try:
-            run(*command.split())
-        except ReleaseError as error:
-            raise ReleaseError(f"{purpose}: {error}") from None
+    require("the image needs a running Docker", "docker", "info")
+    require("the chart needs Helm", "helm", "version")
+    require("the package needs micromamba", "micromamba", "--version")
 
 
 def audit_libraries(version: str) -> None:
@@ -90,7 +83,7 @@ def try_wheels(folder: Path, version: str, scratch: Path) -> None:
 
 
 def _try_command(artifact: str, command: Path, version: str, scratch: Path) -> None:
-    _check_version(artifact, run(command, "version", "--json", cwd=scratch), version)
+    check_version(artifact, run(command, "version", "--json", cwd=scratch), version)
     (scratch / "test_fixture.py").write_text(FIXTURE_TEST)
     run("env", f"BARNABAS_COMMAND={command}", scratch / "tests" / "bin" / "pytest", "test_fixture.py", cwd=scratch)
 
@@ -114,7 +107,7 @@ def build_image(sources: Path, version: str, folder: Path) -> None:
             if health != "starting" or time.monotonic() > deadline_s:
                 raise ReleaseError(f"{image} is {health}:\n{run('sh', '-c', f'docker logs {container} 2>&1')}")
             time.sleep(0.5)
-        _check_version(image, run("docker", "exec", container, "barnabas", "version", "--json"), version)
+        check_version(image, run("docker", "exec", container, "barnabas", "version", "--json"), version)
         run("docker", "exec", container, "barnabas", "produce", "orders", "a-record")
         if "a-record" not in run("docker", "exec", container, "barnabas", "consume", "orders", "-e"):
             raise ReleaseError(f"{image} does not return the record that it was given")
@@ -141,7 +134,7 @@ def write_checksums(folder: Path) -> None:
     (folder / "SHA256SUMS").write_text("".join(lines))
 
 
-def _check_version(artifact: str, output: str, version: str) -> None:
+def check_version(artifact: str, output: str, version: str) -> None:
     found = json.loads(output)
     if (found["version"], found["c_extension"]) != (version, True):
         raise ReleaseError(f"{artifact} should be version {version} with the C extension, but says {output}")

@@ -21,3 +21,11 @@ def run(*words: str | Path, cwd: Path = ROOT, stdin: str = "") -> str:
     if done.returncode != 0:
         raise ReleaseError(f"`{shlex.join(command)}` exits with {done.returncode}:\n{done.stdout}{done.stderr}".strip())
     return done.stdout
+
+
+def require(purpose: str, *words: str) -> None:
+    """Runs a command that shows whether a tool works, so that a long task does not fail at its end."""
+    try:
+        run(*words)
+    except ReleaseError as error:
+        raise ReleaseError(f"{purpose}: {error}") from None

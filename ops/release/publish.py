@@ -1,15 +1,19 @@
-"""Pushes the image and the chart of dist/release to a container registry. It needs only Python, Docker and Helm."""
+"""Pushes the image and the chart of dist/release to a container registry.
+
+It needs only Python, Helm, and Docker with Buildx.
+"""
 
 from __future__ import annotations
 
 import os
 import sys
 import tempfile
+from collections.abc import Sequence
 from pathlib import Path
 
 from ops.release import OUTPUT, ReleaseError
 from ops.release.commands import run
-from ops.release.versions import RELEASE
+from ops.release.versions import RELEASE, chart_version, image_tag
 
 VARIABLES = ("REGISTRY", "REGISTRY_USER", "REGISTRY_PASSWORD")
 ARCHITECTURES = ("amd64", "arm64")
@@ -20,24 +24,37 @@ def publish(folder: Path) -> None:
     if missing := [name for name in VARIABLES if not os.environ.get(name)]:
         raise ReleaseError(f"set {', '.join(missing)}")
     registry, user, password = (os.environ[name] for name in VARIABLES)
-    registry = registry.lower().rstrip("/")  # The name of an account may have capitals, that of an image may not.
-    if not (folder / "VERSION").exists():
-        raise ReleaseError(f"{folder} has no build; run `make release`")
-    version = (folder / "VERSION").read_text().strip()
+    version = read_version(folder)
     if not RELEASE.fullmatch(version):
         raise ReleaseError(f"{version} was not built from the tag of a release")
+    # The name of an account may have capitals, that of an image may not.
+    push(folder, registry.lower().rstrip("/"), user, password, ARCHITECTURES)
+
+
+def read_version(folder: Path) -> str:
+    if not (folder / "VERSION").exists():
+        raise ReleaseError(f"{folder} has no build; run `make release`")
+    return (folder / "VERSION").read_text().strip()
+
+
+def push(
+    folder: Path, registry: str, user: str, password: str, architectures: Sequence[str], *, has_tls: bool = True
+) -> None:
+    version = read_version(folder)
+    tag = image_tag(version)
     repository = f"{registry}/barnabas"
+    helm_options = () if has_tls else ("--plain-http",)  # Docker needs no option for that on loopback.
     with tempfile.TemporaryDirectory() as scratch:
-        chart = repackage_chart(folder / f"barnabas-{version}.tgz", repository, Path(scratch))
-        images = [load_image(folder, version, each, repository) for each in ARCHITECTURES]
+        chart = repackage_chart(folder / f"barnabas-{chart_version(version)}.tgz", repository, Path(scratch))
+        images = [load_image(folder, tag, each, repository) for each in architectures]
         login = ("login", registry.partition("/")[0], "--username", user, "--password-stdin")
         run("docker", *login, stdin=password)
-        run("helm", "registry", *login, stdin=password)
+        run("helm", "registry", *login, *helm_options, stdin=password)
         for image in images:
             run("docker", "push", image)
-        run("docker", "manifest", "create", "--amend", f"{repository}:{version}", *images)
-        run("docker", "manifest", "push", "--purge", f"{repository}:{version}")
-        run("helm", "push", chart, f"oci://{registry}/charts")
+        # From Docker 29 on, each image is itself an index, which `docker manifest create` refuses.
+        run("docker", "buildx", "imagetools", "create", "--tag", f"{repository}:{tag}", *images)
+        run("helm", "push", chart, f"oci://{registry}/charts", *helm_options)
 
 
 def repackage_chart(chart: Path, repository: str, scratch: Path) -> Path:
@@ -51,10 +68,10 @@ def repackage_chart(chart: Path, repository: str, scratch: Path) -> Path:
     return scratch / chart.name
 
 
-def load_image(folder: Path, version: str, architecture: str, repository: str) -> str:
-    image = f"{repository}:{version}-{architecture}"
+def load_image(folder: Path, tag: str, architecture: str, repository: str) -> str:
+    image = f"{repository}:{tag}-{architecture}"
     run("docker", "load", "--input", folder / f"image-{architecture}.tar")
-    run("docker", "tag", f"barnabas:{version}", image)
+    run("docker", "tag", f"barnabas:{tag}", image)
     return image
 
 
