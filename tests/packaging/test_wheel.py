@@ -163,6 +163,7 @@ def test_the_plugin_loads_once_beside_pytest_barnabas(environment, wheel, fixtur
 def test_python_3_15_gets_every_library_but_lz4():
     """lz4 has no wheel for 3.15. tests/unit/protocol/records/test_compression.py shows that cramjam replaces it."""
     listed = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["hatch"]["metadata"]["hooks"]["custom"]
-    system = {"python_version": "3.15", "platform_machine": "x86_64", "sys_platform": "linux"}
-    requirements = map(Requirement, listed["dependencies"])
-    assert [each.name for each in requirements if each.marker and not each.marker.evaluate(system)] == ["lz4"]
+    system = {"python_version": "3.15", "platform_machine": "x86_64", "sys_platform": "linux", "platform_version": ""}
+    requirements = [Requirement(each) for each in listed["dependencies"]]
+    installed = {each.name for each in requirements if not each.marker or each.marker.evaluate(system)}
+    assert {each.name for each in requirements} - installed == {"lz4"}
