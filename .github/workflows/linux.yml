@@ -17,7 +17,7 @@ permissions:
 
 jobs:
   test:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: ${{ inputs.target == 'ci-long' && 300 || 60 }}
     # .ci/run installs Debian's packages as root. Tests mount small disks and create network namespaces, and wait for
     # orphaned processes to be reaped.
@@ -36,7 +36,7 @@ jobs:
   # As a newcomer runs the tests: without root, and on the newest Python.
   ordinary-user:
     if: inputs.target != 'ci-long'
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
@@ -51,7 +51,7 @@ jobs:
   # The container of the first job has no Docker, but the runner itself has.
   docker:
     if: inputs.target == 'ci-long'
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4

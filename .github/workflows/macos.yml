@@ -19,8 +19,8 @@ jobs:
       matrix:
         # Apple silicon with both ends of what is supported, and Intel.
         include:
-          - {machine: macos-latest, python: "3.11"}
-          - {machine: macos-latest, python: "3.14"}
+          - {machine: macos-15, python: "3.11"}
+          - {machine: macos-15, python: "3.14"}
           - {machine: macos-15-intel, python: "3.13"}
     env:
       CI: "" # Tests of programs that are missing here are skipped, too.

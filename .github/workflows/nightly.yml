@@ -1,4 +1,4 @@
-# The tests that are too slow for every change.
+# The tests that are too slow for every change, and the checks that can fail without any change.
 name: Nightly
 
 on:
@@ -14,3 +14,15 @@ jobs:
     uses: ./.github/workflows/linux.yml
     with:
       target: ci-long
+
+  build:
+    uses: ./.github/workflows/build.yml
+
+  images:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: make pull-images

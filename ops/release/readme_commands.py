@@ -59,7 +59,7 @@ def _install(installation: str, index_url: str, home: str) -> None:
     installer = installation.split()[0]
     script = f"python3 -m venv tools && tools/bin/pip install {installer} pytest-barnabas && {installation}"
     indexes = (f"--env={name}={index_url}/simple/" for name in ("PIP_INDEX_URL", "UV_DEFAULT_INDEX"))
-    _run_container(script, home, "--rm", "--network=host", *indexes)
+    _run_container(script, home, "--rm", "--network=host", "--env=UV_PYTHON_DOWNLOADS=never", *indexes)
 
 
 def _try_commands(container: str, quick_start: QuickStart) -> None:

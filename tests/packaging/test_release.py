@@ -7,7 +7,7 @@ import pytest
 import yaml
 
 from common.version import __version__
-from hatch_build import build_version
+from hatch_build import REPOSITORY_VARIABLE, build_version
 from ops.release import ReleaseError, build, lock, publish
 from ops.release.versions import changelog_problem, chart_version, image_tag, outdated_copies
 from protocol import exchange
@@ -86,6 +86,15 @@ def test_a_release_refuses_another_tag_and_uncommitted_files(monkeypatch):
         build.check_sources("1.2.0", "v1.2.1")
 
 
+def test_a_tag_needs_the_address_of_the_repository(monkeypatch):
+    monkeypatch.setattr(build, "run", lambda *_: "")
+    monkeypatch.delenv(REPOSITORY_VARIABLE, raising=False)
+    with pytest.raises(ReleaseError, match=f"set {REPOSITORY_VARIABLE}"):
+        build.check_sources("1.2.0", "v1.2.0")
+    monkeypatch.setenv(REPOSITORY_VARIABLE, "https://git.example/owner/barnabas")
+    build.check_sources("1.2.0", "v1.2.0")
+
+
 def test_a_build_that_can_be_published_needs_the_audit(monkeypatch, tmp_path, capsys):
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(ReleaseError, match="make"):
@@ -126,18 +135,42 @@ def test_the_published_chart_names_the_image_for_both_processors(sent, tmp_path)
     (tmp_path / "VERSION").write_text("1.2.0\n")
     publish.publish(tmp_path)
     image = "127.0.0.1:1/team/barnabas:1.2.0"
-    assert f"docker manifest create --amend {image} {image}-amd64 {image}-arm64" in sent
+    assert f"docker buildx imagetools create --tag {image} {image}-amd64 {image}-arm64" in sent
     assert [each for each in sent if each.startswith("image:")] == [f'image: "{image}"']
     assert not [command for command in sent if "secret" in command]
 
 
-def test_publishing_waits_for_the_long_tests_and_both_images():
-    jobs = yaml.safe_load((ROOT / ".github" / "workflows" / "release.yml").read_text())["jobs"]
-    assert jobs["python"]["needs"] == jobs["containers"]["needs"] == jobs["packages"]["needs"] == ["test", "build"]
+def read_workflow(name):
+    return yaml.safe_load((ROOT / ".github" / "workflows" / f"{name}.yml").read_text())
+
+
+def test_publishing_waits_for_the_long_tests_and_both_images_and_pypi_comes_last():
+    jobs = read_workflow("release")["jobs"]
+    assert {name: job["needs"] for name, job in jobs.items() if "needs" in job} == {
+        "containers": ["test", "build"],
+        "packages": "containers",
+        "pages": "packages",
+        "python": ["packages", "pages"],
+    }
     assert jobs["test"]["strategy"]["matrix"]["target"] == ["ci", "ci-long"]
-    assert (
-        tuple(each["architecture"] for each in jobs["build"]["strategy"]["matrix"]["include"]) == publish.ARCHITECTURES
-    )
+    builds = read_workflow("build")["jobs"]["build"]["strategy"]["matrix"]["include"]
+    assert tuple(each["architecture"] for each in builds) == publish.ARCHITECTURES
+
+
+def test_the_build_of_a_release_also_runs_nightly_and_by_hand_without_uploads():
+    nightly, release = (read_workflow(each)["jobs"]["build"] for each in ("nightly", "release"))
+    assert nightly == {"uses": release["uses"]}
+    workflow = read_workflow("build")
+    assert "workflow_dispatch" in workflow[True]  # YAML 1.1 reads the key `on` as a boolean.
+    assert REPOSITORY_VARIABLE in workflow["env"]
+    steps = [step for job in workflow["jobs"].values() for step in job["steps"]]
+    assert {step.get("if") for step in steps if "upload" in step.get("uses", "")} == {"inputs.tag"}
+
+
+def test_runners_are_pinned():
+    """A new image brings another Docker and another Java."""
+    workflows = (ROOT / ".github" / "workflows").iterdir()
+    assert [each.name for each in workflows if re.search(r"(ubuntu|macos)-latest", each.read_text())] == []
 
 
 def test_docker_and_an_ordinary_user_have_jobs_outside_the_container():

@@ -87,9 +87,10 @@ def test_links_between_documents_lead_somewhere() -> None:
 
 
 def test_barnabas_is_installed_from_its_repository() -> None:
-    """PyPI has no barnabas, so anybody could put one there."""
+    """Until a release is published, anybody could put a barnabas on PyPI. So only its own pages install by name."""
     by_name = re.compile(r"""\b(install|add|uvx) ['"]?(pytest-)?barnabas\b""")
-    texts = [path for path in tree() if path.suffix in {".md", ".py", ".toml"} and path != Path(__file__)]
+    allowed = {"published_pages.py", "test_published_pages.py", "test_site.py", Path(__file__).name}
+    texts = [path for path in tree() if path.suffix in {".md", ".py", ".toml"} and path.name not in allowed]
     assert [str(path) for path in texts if by_name.search(path.read_text())] == []
     for example in (ROOT / "examples").glob("*/pyproject.toml"):
         project = tomllib.loads(example.read_text())

@@ -14,6 +14,7 @@ from markdown_it import MarkdownIt
 from playwright.sync_api import expect
 
 from docs.site.hooks import OUTSIDE_PAGES
+from hatch_build import REPOSITORY_VARIABLE
 from tests.features.console.browser import chromium, tab
 from tests.support.launcher import ROOT
 
@@ -78,6 +79,22 @@ def test_the_search_has_the_page_of_a_message_among_its_first_three(site):
         finally:
             server.shutdown()
     assert {message: pages for message, pages in found.items() if MESSAGES[message] not in pages} == {}
+
+
+def test_the_address_of_the_repository_switches_commands_and_links(tmp_path, monkeypatch):
+    monkeypatch.setenv(REPOSITORY_VARIABLE, "https://git.example/owner/barnabas")
+    copytree(ROOT / "docs/site", tmp_path / "docs/site")
+    for name in (*OUTSIDE_PAGES, "LICENSE"):
+        (tmp_path / name).write_text("# Title\n")
+    (tmp_path / "README.md").write_text(
+        "You need Python 3.11 or later. In a clone:\n\n`pipx install .    # or: uv tool install .`"
+    )
+    links = "".join(f"[page](../{each})\n" for each in (*OUTSIDE_PAGES, "LICENSE"))
+    (tmp_path / "docs/README.md").write_text(f"## Section\n\n{links}")
+    built = build(tmp_path, tmp_path / "site")
+    assert built.returncode == 0, built.stderr
+    assert "pipx install barnabas" in (tmp_path / "site/overview.html").read_text()
+    assert re.search(r"git\.example/owner/barnabas/blob/[\w.]+/LICENSE", (tmp_path / "site/index.html").read_text())
 
 
 def test_each_kind_of_dead_link_fails_the_build(tmp_path):
