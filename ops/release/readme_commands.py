@@ -28,8 +28,8 @@ class QuickStart:
     """Alternatives."""
     serve: str
     commands: tuple[str, ...]
-    last_word: str
-    """The end of the last command's output. The words before it include the time."""
+    value: str
+    """The last word of the output: the record's value. The rest differs with the time, and without a terminal."""
 
 
 def parse_quick_start(page: str) -> QuickStart:
@@ -64,8 +64,8 @@ def _install(installation: str, index_url: str, home: str) -> None:
 
 def _try_commands(container: str, quick_start: QuickStart) -> None:
     output = [_execute(container, each) for each in quick_start.commands][-1]
-    if output.split()[-1:] != [quick_start.last_word]:
-        raise ReleaseError(f"`{quick_start.commands[-1]}` should end with {quick_start.last_word}, but says:\n{output}")
+    if quick_start.value not in output:
+        raise ReleaseError(f"`{quick_start.commands[-1]}` should print {quick_start.value}, but says:\n{output}")
 
 
 @contextmanager

@@ -65,12 +65,12 @@ def test_only_a_build_with_the_address_changes_the_page(monkeypatch):
 def test_the_help_names_the_manual_only_if_the_build_knows_it(monkeypatch):
     assert "The manual" not in main.build_main_parser()[0].format_help()
     monkeypatch.setattr(main, "MANUAL_URL", RELEASE.manual_url)
-    assert main.build_main_parser()[0].format_help().endswith(f"\n\nThe manual: {RELEASE.manual_url}\n")
+    assert f"The manual: {RELEASE.manual_url}" in main.build_main_parser()[0].format_help().splitlines()
 
 
 def test_the_rehearsal_finds_the_commands_of_the_readme():
     found = parse_quick_start(README)
-    assert (found.serve, found.last_word) == ("barnabas serve", "hello")
+    assert (found.serve, found.value) == ("barnabas serve", "hello")
     assert found.commands == ("barnabas produce greetings hello", "barnabas consume greetings -e")
     with pytest.raises(ReleaseError, match="another form"):
         parse_quick_start(README.replace("\n$ ", "\n% "))
