@@ -4,23 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import ExitStack
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 import pytest
-from playwright.sync_api import Browser
 from starlette.types import ASGIApp
 
 from client.addresses import parse_addresses
 from client.client import Client
 from client.settings import Settings
 from gateway.console.serving import console_of
-from tests.features.console.browser import chromium
 from tests.features.console.secured import WITHOUT_CREDENTIALS, secured
 from tests.support.apache_kafka import ApacheKafka
 from tests.support.hanging_transaction import UNVERIFIED
 from tests.support.node import running_node
 from tests.support.ports import free_ports
 from tests.support.queues import PATIENT
+
+if TYPE_CHECKING:
+    from playwright.sync_api import Browser
 
 
 class Served(NamedTuple):
@@ -63,5 +64,7 @@ def served(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
 @pytest.fixture(scope="module")
 def browser() -> Iterator[Browser]:
     """It ends with the module, because Playwright keeps an event loop running that other tests would meet."""
+    from tests.features.console.browser import chromium  # `make test` does not install Playwright.
+
     with chromium() as running:
         yield running

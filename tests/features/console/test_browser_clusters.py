@@ -21,8 +21,9 @@ from tests.support.node import running_node
 from tests.support.secured_cluster import ADMIN, PASSWORD, SecuredCluster
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.long
 
-@pytest.mark.long
+
 def test_the_console_of_an_empty_node(browser: Browser, tmp_path: Path) -> None:
     with running_node(tmp_path, {"console.port": "0"}) as node:
         address = wait_until(lambda: re.search(r"console is at (http://[\d.:]+)", node.log_text()))[1]
@@ -35,7 +36,6 @@ def test_the_console_of_an_empty_node(browser: Browser, tmp_path: Path) -> None:
             assert faults(page) == []
 
 
-@pytest.mark.long
 def test_certificates_logins_over_tls_and_a_node_that_is_down(browser: Browser, tmp_path: Path) -> None:
     with running_cluster(SecuredCluster(tmp_path / "cluster")) as cluster:
         assert isinstance(cluster, SecuredCluster)
@@ -78,7 +78,6 @@ def test_certificates_logins_over_tls_and_a_node_that_is_down(browser: Browser, 
             expect(page.locator("#stale, #silent .problem").locator("visible=true").first).to_be_visible()
 
 
-@pytest.mark.long
 def test_five_thousand_topics(browser: Browser, served: Served) -> None:
     with served.connect() as client:
         shop.create_many(client, 5000)
