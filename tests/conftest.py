@@ -16,7 +16,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from broker.environment.logs import SUBSYSTEMS
-from tests.support import ignored_settings, leftovers, marks, needs, scheduling, seeds, virtual_time
+from tests.support import ignored_settings, leftovers, marks, needs, sampling, scheduling, seeds, virtual_time
 from tests.support.client_timeouts import SlowNodeClient
 from tests.support.dns import without_reserved_names
 from tests.support.node import BarnabasNode, running_node
@@ -115,6 +115,10 @@ def unique(request: pytest.FixtureRequest) -> Callable[[str], str]:
     """Names of topics and groups that no other test of the session uses."""
     stem = "".join(each if each.isalnum() else "-" for each in request.node.name)[:60]
     return lambda what: f"{stem}-{what}-{next(_names)}"
+
+
+def pytest_addoption(pluginmanager: pytest.PytestPluginManager) -> None:
+    pluginmanager.register(sampling)
 
 
 def pytest_configure(config: pytest.Config) -> None:

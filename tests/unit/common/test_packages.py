@@ -12,6 +12,7 @@ from common import packages
 @pytest.mark.parametrize(
     ("has_pip", "command"),
     [(True, f"{sys.executable} -m pip install gssapi"), (False, f"uv pip install --python {sys.executable} gssapi")],
+    ids=["pip", "uv"],
 )
 def test_the_command_is_for_the_environment_of_this_process(
     monkeypatch: pytest.MonkeyPatch, has_pip: bool, command: str
