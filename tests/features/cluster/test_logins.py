@@ -43,6 +43,7 @@ def client(cluster: Cluster, password: str = "a") -> dict[str, str | int | float
     }
 
 
+@pytest.mark.extended
 def test_nodes_authenticate_to_each_other(tmp_path: Path) -> None:
     with running_cluster(Cluster(tmp_path, [COMBINED] * 3, PROPERTIES, users=USERS)) as cluster:
         admin = AdminClient(client(cluster))

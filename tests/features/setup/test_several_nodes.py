@@ -30,6 +30,7 @@ def read_minimum(node, topic, *options):
     return node.rows("config", "get", "topic", topic, "min.insync.replicas", *options)[0]["value"]
 
 
+@pytest.mark.extended
 def test_rehearsal_of_the_manual(nodes, tmp_path):
     def run(block):
         script = re.sub(r"70(\d)0", lambda found: str(nodes[int(found[1])].port), block)
