@@ -11,7 +11,7 @@ INSTALL := $(BIN)/pip install --quiet --disable-pip-version-check
 NATIVE_SOURCES := hatch_build.py ops/build_native.py $(wildcard protocol/native/*.c)
 PACKAGES := admin barnabas broker client commands common config credentials fsck gateway protocol raft restore schemas storage zookeeper
 
-.PHONY: help setup run cluster check format test test-all long unit conformance conformance-table secured-table tools-table crash sim
+.PHONY: help setup setup-test run cluster check format test test-all long unit conformance conformance-table secured-table tools-table crash sim
 .PHONY: kafka-tests bench stalls soak soak-kills soak-secured soak-transactions ecosystem kerberos bridge docs wheel wheels compose-test
 .PHONY: bench-backup tiering-kafka bench-tiering
 .PHONY: site ci ci-long ci-docker test-macos lock audit package release publish-containers publish-packages
@@ -24,9 +24,9 @@ help:
 	@echo
 	@echo "make check      run the linter, the formatter, the type checker and the import contracts"
 	@echo "make format     fix what the formatter and the linter can fix"
-	@echo "make unit       run the unit tests of make test"
-	@echo "make test       test every feature; needs only Python (5.5 to 7.5 minutes on two cores)"
-	@echo "make test-all   also compare with Apache Kafka, and test with a browser and other tools"
+	@echo "make unit       run the quick unit tests, with all of their cases"
+	@echo "make test       test every feature, with a sample of the cases; needs only Python (3 minutes on two cores)"
+	@echo "make test-all   run all cases, compare with Apache Kafka, and test with a browser and other tools"
 	@echo "make long       run the tests that are too slow for every change (over two hours)"
 	@echo "make sim        simulate clusters under random faults, for SECONDS=300"
 	@echo "make bench      compare the speed with Apache Kafka's (up to an hour); make bench-capacity, per core (20 minutes)"
@@ -39,9 +39,7 @@ help:
 	@echo
 	@echo "CONTRIBUTING.md lists the other targets."
 
-# .venv has two stamp files: .run for a node's dependencies, and .setup for the development tools, which are installed
-# by the first target that needs them.
-.venv/.run: pyproject.toml $(NATIVE_SOURCES)
+.venv/.created:
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' \
 		|| { echo "Python 3.11 or later is needed; say which: make PYTHON=python3.12"; exit 1; }
 	@$(BIN)/python -m pip --version > /dev/null 2>&1 || $(PYTHON) -m venv .venv 2> /dev/null || { \
@@ -49,21 +47,39 @@ help:
 		&& apt-get update -qq && apt-get install -qq -y --no-install-recommends python3-venv > /dev/null \
 		&& $(PYTHON) -m venv --clear .venv; } \
 		|| { echo "$(PYTHON) cannot make a virtual environment; on Debian: apt install python3-venv"; exit 1; }
+	@touch $@
+
+# Three stamp files record the installations: .run for a node's dependencies, .test for the libraries of `make test`,
+# and .setup for all development tools. The first target that needs them installs them.
+.venv/.run: pyproject.toml $(NATIVE_SOURCES) | .venv/.created
 	@echo "installing into .venv ..."
 	@$(INSTALL) -e .
 	@touch $@
 
-# Compiling all of these libraries would take half of the time, and the tests import few of their modules.
+# uv is several times faster than pip, but ignores pip's configuration. So pip installs if its configuration names an
+# index, and if uv fails. Neither compiles the libraries, because the tests import few of their modules.
+install_extra = { ! $(BIN)/pip config list | grep -q index && $(INSTALL) uv \
+	&& $(BIN)/uv pip install --quiet --python $(BIN)/python --reinstall-package barnabas -e '.[$(1)]'; } \
+	|| $(INSTALL) --no-compile -e '.[$(1)]'
+
+.venv/.test: pyproject.toml $(NATIVE_SOURCES) | .venv/.created
+	@echo "installing the libraries of the tests into .venv ..."
+	@$(call install_extra,test)
+	@touch .venv/.run $@
+
 .venv/.setup: pyproject.toml $(NATIVE_SOURCES) | .venv/.run
 	@echo "installing the tools for development into .venv ..."
-	@$(INSTALL) --no-compile -e '.[dev]'
-	@touch $@
+	@$(call install_extra,dev)
+	@touch .venv/.test $@
 
 # Compiles bytecode, as an installed package has. Otherwise every start compiles all sources if Python may not cache
 # them (PYTHONDONTWRITEBYTECODE, which many containers set). Up-to-date files are skipped.
 COMPILE := $(BIN)/python -m compileall -q $(PACKAGES)
 
 setup: .venv/.setup
+	@$(COMPILE)
+
+setup-test: .venv/.test
 	@$(COMPILE)
 
 run: .venv/.run
@@ -85,11 +101,13 @@ format: setup
 	$(BIN)/ruff check --fix .
 	$(BIN)/ruff format .
 
-test: setup
-	$(PYTEST) -m 'not extended and not long'
+test: setup-test
+	$(PYTEST) -m 'not extended and not long' --sample
 
-# These tests wait for processes even more of their time, so they get one more worker.
-test-all: test
+# It includes the sample of `make test`. The extended tests wait for processes even more of their time, so they get one
+# more worker.
+test-all: setup
+	$(PYTEST) -m 'not extended and not long'
 	$(PYTEST) -n $$(($(WORKERS) + 1)) -m 'extended and not long'
 
 LONG ?= long
@@ -112,7 +130,7 @@ test-macos: check unit
 ci-docker: setup
 	CI=true $(BIN)/pytest -n 0 -m docker
 
-unit: setup
+unit: setup-test
 	$(PYTEST) -m 'not extended and not long' tests/unit
 
 pythons: setup
