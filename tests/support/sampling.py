@@ -16,12 +16,15 @@ EXAMPLES_MAX = 10
 SHARE_OUTSIDE_CORE = 1 / 4
 """The share of a file's test functions that is kept outside the core."""
 OUTSIDE_CORE = (
-    *(f"tests/unit/{each}/" for each in ("admin", "commands", "fsck", "gateway", "restore")),
-    *(f"tests/unit/broker/{each}/" for each in ("backup", "lag", "series", "web")),
+    *(f"tests/unit/{each}/" for each in ("admin", "client", "commands", "config", "fsck", "gateway", "restore")),
+    *(f"tests/unit/{each}/" for each in ("schemas", "zookeeper")),
+    *(f"tests/unit/broker/{each}/" for each in ("backup", "lag", "series", "telemetry", "web")),
     *(f"tests/features/{each}/" for each in ("apply", "console", "doctor", "pytest_plugin", "registry", "rest")),
     *(f"tests/features/{each}/" for each in ("setup", "sql", "values")),
+    *(f"tests/features/clients/test_{each}.py" for each in ("configs", "diagnosis", "metrics")),
 )
-"""Commands, the gateway, backups and monitoring. Any other folder keeps all of its functions, as a new one does."""
+"""Commands and their client, settings, the gateway, backups and monitoring. Any other file keeps all of its functions,
+as a new folder does."""
 
 
 def pytest_addoption(parser):

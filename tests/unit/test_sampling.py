@@ -97,5 +97,5 @@ def test_without_the_option_all_tests_run(project):
     assert len(select(calls, "history")) >= 30
 
 
-def test_the_folders_outside_the_core_exist():
-    assert [each for each in OUTSIDE_CORE if not (ROOT / each).is_dir()] == []
+def test_the_paths_outside_the_core_exist():
+    assert [each for each in OUTSIDE_CORE if not (ROOT / each).exists()] == []
