@@ -47,7 +47,7 @@ def oldest_libraries() -> list[str]:
 def passes(python: str, libraries: list[str], tests: list[str]) -> bool:
     """Runs the tests in a new environment, whose libraries are those named and the newest of all others."""
     # The pinned packages check the sources, and have library requirements of their own.
-    tools = [each for each in EXTRAS["dev"] if "==" not in each]
+    tools = [each for each in (*EXTRAS["test"], *EXTRAS["dev"]) if "==" not in each and each != "barnabas[test]"]
     with tempfile.TemporaryDirectory() as directory:
         subprocess.run([python, "-m", "venv", directory], check=True)
         own = f"{directory}/bin/python"
