@@ -15,6 +15,7 @@ PACKAGES := admin barnabas broker client commands common config credentials fsck
 .PHONY: kafka-tests bench stalls soak soak-kills soak-secured soak-transactions ecosystem kerberos bridge docs wheel wheels compose-test
 .PHONY: bench-backup tiering-kafka bench-tiering
 .PHONY: site ci ci-long ci-docker test-macos lock audit package release publish-containers publish-packages
+.PHONY: rehearse ci-rehearse pull-images
 .PHONY: bench-capacity bench-distance bench-fleet bench-groups churn directories zookeeper discovery pythons oldest-libraries fuzz mutants
 
 help:
@@ -36,6 +37,7 @@ help:
 	@echo "make wheel      build a wheel for this machine; make wheels builds them for Linux on x86-64 and arm64"
 	@echo "make package    build one file that installs or upgrades a Linux server; needs micromamba"
 	@echo "make release    check and build the package, the wheels, the sdist, the image and the chart; it publishes nothing"
+	@echo "make rehearse   upload that build to servers on 127.0.0.1, and follow the README from there"
 	@echo
 	@echo "CONTRIBUTING.md lists the other targets."
 
@@ -247,7 +249,7 @@ docs: setup
 	$(BIN)/python -m tests.kafka.upstream_suite.table
 	$(BIN)/python -m tests.kafka.conformance.table
 
-# With REPOSITORY_URL, links to source files lead there.
+# With RELEASE_REPOSITORY_URL, the pages install from PyPI, and links to source files lead there.
 site: setup
 	$(BIN)/mkdocs build --config-file docs/site/mkdocs.yml
 
@@ -292,6 +294,19 @@ audit: setup
 release: setup
 	@$(INSTALL) build
 	$(BIN)/python -m ops.release.build $(if $(TAG),--tag '$(TAG)')
+
+# Uploads what `make release` has built to servers on loopback, and follows the README from there.
+rehearse: setup
+	@$(INSTALL) pypiserver twine
+	$(BIN)/python -m ops.release.rehearse
+
+ci-rehearse:
+	sudo apt-get update -qq && sudo apt-get install -qq -y docker-registry
+	$(MAKE) rehearse
+
+# Fails if an image of a Compose file is no longer published.
+pull-images:
+	$(PYTHON) -m ops.release.compose_images
 
 # Pushes what `make release` has built. It needs REGISTRY (HOST/OWNER), REGISTRY_USER and REGISTRY_PASSWORD.
 publish-containers:
