@@ -9,6 +9,7 @@ import json
 import threading
 import time
 from contextlib import ExitStack, redirect_stderr, redirect_stdout
+from contextvars import ContextVar
 from queue import SimpleQueue
 from typing import NamedTuple
 from unittest.mock import patch
@@ -16,6 +17,9 @@ from unittest.mock import patch
 from client.client import Client
 from commands.main import main
 from tests.support.virtual_cluster import PORT
+
+_is_in_command = ContextVar("is_in_command", default=False)
+"""The threads of `Client.map` inherit it."""
 
 
 class CommandResult(NamedTuple):
@@ -32,6 +36,7 @@ class _CommandThread(threading.Thread):
         self._outcome = None
 
     def run(self):
+        _is_in_command.set(True)
         try:
             self._outcome = main(self._words)
         except BaseException as error:
@@ -92,7 +97,7 @@ async def run_command(cluster, *words):
     output, errors, real_monotonic = io.StringIO(), io.StringIO(), time.monotonic
 
     def monotonic():
-        return cluster.loop.now if threading.current_thread() is thread else real_monotonic()
+        return cluster.loop.now if _is_in_command.get() else real_monotonic()
 
     def sleep(seconds):
         thread.call(asyncio.sleep, seconds)

@@ -32,7 +32,7 @@ class FakeFetcher:
 
     def __init__(self, logs):
         self.logs = logs
-        self.start = 0
+        self.start = self.discarded_bytes = 0
         self._positions = {}
 
     def close(self):
