@@ -92,6 +92,11 @@ def set_up_hosts(hosts: Sequence[NetworkHost], application: str) -> None:
 def _switch_to_kafka(hosts: Sequence[NetworkHost], jvm: Sequence[str], stack: ExitStack) -> None:
     for host in hosts:
         host.run("service", "stop")
+    start_kafka(hosts, jvm, stack)
+
+
+def start_kafka(hosts: Sequence[NetworkHost], jvm: Sequence[str], stack: ExitStack) -> None:
+    """Starts Apache Kafka on the files of stopped nodes. It runs until `stack` is closed."""
     processes = [KafkaOnHost(each, jvm) for each in hosts]
     for host, process in zip(hosts, processes, strict=True):
         host.victim = host.victim._replace(kill=process.kill, start=process.start)

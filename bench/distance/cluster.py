@@ -11,7 +11,7 @@ from typing import Final
 
 from bench.client import Client as JavaClient
 from bench.distance.sites import use_usual_tcp
-from bench.stall_hosts import KafkaOnHost, is_in_sync, set_up_hosts
+from bench.stall_hosts import is_in_sync, set_up_hosts, start_kafka
 from client.elections import elect_leaders, find_led_by_others
 from client.groups import commit
 from client.reassignments import reassign
@@ -52,8 +52,7 @@ class Cluster:
         """Its commands run on the clients' host."""
         self._java = JavaClient(directory, "DistantClient")
         stack.callback(self._java.close)
-        self._kafkas: list[KafkaOnHost] = []
-        stack.callback(lambda: [each.kill() for each in self._kafkas])
+        self._kafkas = stack.enter_context(ExitStack())
         self._fill()
 
     def _fill(self) -> None:
@@ -81,16 +80,11 @@ class Cluster:
         """Apache Kafka starts on the nodes' files, and does not sync."""
         with ThreadPoolExecutor() as pool:
             list(pool.map(lambda each: each.run("service", "stop"), self._hosts))
-        for each in self._kafkas:
-            each.kill()
+        self._kafkas.close()
         for host in self._hosts:
             kept = [each for each in host.file.read_text().splitlines() if not each.startswith("log.flush")]
             host.file.write_text("\n".join([*kept, settings, ""]))
-        self._kafkas = [KafkaOnHost(each, [*MEASURED, "-Xmx512m"]) for each in self._hosts]
-        for each in self._kafkas:
-            each.spawn()
-        for each in self._kafkas:
-            each.await_ready()
+        start_kafka(self._hosts, [*MEASURED, "-Xmx512m"], self._kafkas)
 
     def warm_up(self) -> None:
         self.settle()
@@ -114,7 +108,7 @@ class Cluster:
         assert not reassign(self._admin, dict.fromkeys(_partitions(topic), (1, 3)))
         wait_until(lambda: self.copied_bytes(topic), "the copy begins")
         yield
-        # Apache Kafka never completes a reassignment that replaces one whose new replica is still being copied.
+        # Unless an unfinished copy is cancelled first, Apache Kafka keeps that replica's folder.
         reassign(self._admin, dict.fromkeys(_partitions(topic)))
         assert not reassign(self._admin, dict.fromkeys(_partitions(topic), (1,)))
 
