@@ -104,7 +104,7 @@ class Connection:
         self._acked_bytes: int | None = None
         """While a large request is on its way, the bytes that the node's kernel has acknowledged."""
         self.peer_certificate: bytes | None = None
-        deadline = Deadline(clock, until, is_fixed=login_until is None, latest_s=login_until or until)
+        deadline = Deadline(clock, until, is_fixed=False, latest_s=until if login_until is None else login_until)
         self._socket = connected or open_connection(self.address, lambda: self._left(until))
         try:
             deadline.on_progress()
