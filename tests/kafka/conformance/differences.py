@@ -113,7 +113,7 @@ DIFFERENCES: tuple[Difference, ...] = (
         "every API",
         "",
         r"DescribeProducers .*\.last_timestamp$",
-        "A producer's last timestamp is the broker's time of its last write.",
+        "A producer's last timestamp is the broker's time of its last write, so a follower's is a little later.",
         "Apache Kafka reports the timestamp of its last record, so a transaction with old records seems to hang.",
         kafka=is_(1000, 1001),
         here=is_("now"),
