@@ -29,21 +29,21 @@ jobs:
     runs-on: ${{ matrix.machine }}
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: actions/setup-python@v5
+      - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
-      - uses: azure/setup-helm@v4
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: azure/setup-helm@v5
+      - uses: mamba-org/setup-micromamba@v3
       - run: make release TAG="$TAG"
         env:
           TAG: ${{ inputs.tag }}
       - if: "!inputs.tag"
         run: make ci-rehearse
       - if: inputs.tag
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: release-${{ matrix.architecture }}
           path: dist/release
@@ -53,14 +53,16 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - uses: actions/setup-python@v5
+      - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
       - run: make site
       - if: inputs.tag
-        uses: actions/upload-pages-artifact@v3
+        uses: actions/upload-pages-artifact@v5
         with:
           path: dist/site
+          # The default is one day, but a failed release can be run again for 30, and PyPI waits for the site.
+          retention-days: 30

@@ -173,6 +173,12 @@ def test_runners_are_pinned():
     assert [each.name for each in workflows if re.search(r"(ubuntu|macos)-latest", each.read_text())] == []
 
 
+def test_all_workflows_use_the_same_version_of_an_action():
+    texts = [each.read_text() for each in (ROOT / ".github" / "workflows").iterdir()]
+    used = {each for text in texts for each in re.findall(r"uses: (\S+)@(\S+)", text)}
+    assert len(used) == len({action for action, _ in used}) > 5
+
+
 def test_docker_and_an_ordinary_user_have_jobs_outside_the_container():
     jobs = yaml.safe_load((ROOT / ".github" / "workflows" / "linux.yml").read_text())["jobs"]
     on_runner = {job["steps"][-1]["run"]: job["if"] for job in jobs.values() if "container" not in job}
