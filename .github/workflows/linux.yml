@@ -28,6 +28,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          fetch-depth: 0 # A test compares the current code with the previous release's commit.
       - uses: mamba-org/setup-micromamba@v3
       - run: make "$TARGET"
         env:

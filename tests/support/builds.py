@@ -13,6 +13,7 @@ from ops.release.package_runtime import SITE_PACKAGES, compile_sources
 from protocol.features import LATEST_METADATA_VERSION
 from tests.support.launcher import ROOT
 from tests.support.needs import needs_linux, needs_tool
+from tests.support.releases import write_source_archive
 
 
 def _make_folder():
@@ -28,8 +29,7 @@ def build_wheel(commit):
     source = ROOT
     if commit is not None:
         source = folder / "source.tar"
-        done = subprocess.run(["git", "archive", "--prefix=source/", "-o", source, commit], cwd=ROOT)
-        needs_tool(done.returncode == 0, f"a clone with the commit {commit}")
+        write_source_archive(commit, source)
     options = ("--quiet", "--no-deps", "--no-build-isolation", "--no-index", "--wheel-dir", folder)
     subprocess.run([sys.executable, "-m", "pip", "wheel", *options, source], check=True)
     [wheel] = folder.glob("*.whl")
