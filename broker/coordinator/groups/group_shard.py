@@ -21,11 +21,13 @@ from broker.coordinator.groups.group import STREAMS_RECORD_TYPES, Group, Groups,
 from broker.coordinator.groups.loss_rebalances import FindEmpty, LossRebalances
 from broker.coordinator.groups.lost_offsets import LostOffsets
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
+from broker.coordinator.groups.new_partitions import NewPartitionCommits
 from broker.coordinator.groups.offset_records import offset_tombstones
 from broker.coordinator.groups.offset_requests import OffsetRequests
 from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetAndMetadata, OffsetKey, OffsetStore, is_valid_for
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.groups.stale_commits import StaleCommits
+from broker.coordinator.groups.topic_growth import TopicGrowth
 from broker.coordinator.runtime.shard import CoordinatorResult, ShardTimers
 from broker.environment.environment import Clock
 from broker.metadata.losses import Losses
@@ -75,6 +77,7 @@ class GroupShard:
         retention_clock: Clock,
         losses: Losses,
         find_empty: FindEmpty,
+        growth: TopicGrowth,
     ) -> None:
         from broker.coordinator.groups.consumer.consumer_groups import ConsumerGroups  # a new node has no groups yet
         from broker.coordinator.groups.share.share_groups import ShareGroups
@@ -90,6 +93,7 @@ class GroupShard:
         self._end_offset = 0
         """The offset after the last record that was replayed."""
         self.groups = Groups()
+        self.new_partitions = NewPartitionCommits(self.groups, self.store, topics, growth, settings, losses, timers)
         self.classic = ClassicGroups(self.groups, topics, settings, timers, new_id, counters, self._has_all_offsets)
         self.consumer = ConsumerGroups(
             self.groups,
@@ -121,6 +125,7 @@ class GroupShard:
             counters,
             self._stale_commits,
             self._lost_offsets,
+            self.new_partitions,
         )
         self._expiry = OffsetExpiry(
             topic_partition, self.groups, self.store, settings, timers, counters, retention_clock
@@ -221,6 +226,7 @@ class GroupShard:
             yield from kind.finish_loading(now_ms)
         yield from self._stale_commits.finish_loading()
         yield from self._remove_orphans()
+        yield from self.new_partitions.finish_loading()
         self._lost_offsets.on_loaded()
         self._expiry.schedule()
 

@@ -72,6 +72,8 @@ class GroupSettings(msgspec.Struct, frozen=True, kw_only=True):
     serves_streams_protocol: Callable[[], bool] = lambda: True
     streams_group_size_max: int = 2**31 - 1
     new_member_join_timeout_ms: int = 5 * _MS_PER_MINUTE  # Kafka has no key for this either.
+    commits_new_partitions: Callable[[], bool] = lambda: True
+    """Whether running groups get a commit at the start of the partitions that are added to their topics."""
     offset_metadata_length_max: int = 4096
     offsets_retention_ms: int = 7 * 24 * 60 * _MS_PER_MINUTE
     offsets_retention_check_interval_ms: int = 600_000
@@ -97,6 +99,7 @@ class GroupSettings(msgspec.Struct, frozen=True, kw_only=True):
         streams_version: Callable[[], int] = lambda: 1,
         share_timings: Callable[[str], Timings] = default_timings,
         share_version: Callable[[], int] = lambda: 1,
+        commits_new_partitions: Callable[[], bool] = lambda: True,
     ) -> GroupSettings:
         policy = config.group_consumer_migration_policy.lower()
         return cls(
@@ -122,6 +125,7 @@ class GroupSettings(msgspec.Struct, frozen=True, kw_only=True):
                 "streams" in config.group_coordinator_rebalance_protocols and streams_version() > 0
             ),
             streams_group_size_max=config.group_streams_max_size,
+            commits_new_partitions=commits_new_partitions,
             offset_metadata_length_max=config.offset_metadata_max_bytes,
             offsets_retention_ms=config.offsets_retention_minutes * _MS_PER_MINUTE,
             offsets_retention_check_interval_ms=config.offsets_retention_check_interval_ms,

@@ -69,6 +69,7 @@ NOT_SHOWN = {
     "barnabas.lag.stuck.ms": "is for groups: tests/features/doctor/test_time_lag.py",
     "barnabas.fetch.link.sizing.enable": "needs a slow link: tests/faults/simulation/test_distant_consumers.py",
     "barnabas.impaired.failover.enable": "is for clusters: tests/faults/impaired/test_handover.py",
+    "barnabas.new.partitions.commit.enable": "is for groups: tests/features/clients/test_added_partitions.py",
     "barnabas.topic.accepted": "is read by doctor: tests/features/setup/test_durability.py",
     "barnabas.topic.min.replicas": "is for clusters: tests/features/setup/test_durability.py",
     "barnabas.apply.history": "is set by a node with a cluster file: tests/features/apply/test_state.py",
