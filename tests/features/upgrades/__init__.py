@@ -10,15 +10,17 @@ files on disk change, one more is made from a checkout of the commit before:
 `COMMIT-core.tar.xz` (`--core`) has only what every release supports. These archives contain aborted records, which the
 full ones up to cf06b05 lack.
 
-From e9c24e5 on, the full archives and the backups have the cluster file that the node applied, in `apply/`.
+From e9c24e5 on, the full archives and the backups have the cluster file that the node applied, in `apply/`. From
+327f187 on, the data directories have the console's history (`barnabas-series`).
 
 `backups/` has a backup of each format version. `python -m tests.features.upgrades.backup CHECKOUT` adds one.
 
 `encrypted/` has an encrypted backup with its cluster key, for each format of the two. The key protects nothing else.
 `python -m tests.features.upgrades.encrypted_backup CHECKOUT NAME` adds one.
 
-`installations/` has a folder of `init --dir` with its backup, a client's settings and a profile. Its keys and passwords
-protect nothing else. `python -m tests.features.upgrades.installation CHECKOUT` adds one, after `make setup` there.
+`installations/` has a folder of `init --dir` with its backup, a client's settings and a profile. From 327f187 on,
+it includes `.applied.key`. Its keys and passwords protect nothing else.
+`python -m tests.features.upgrades.installation CHECKOUT` adds one, after `make setup` there.
 
 `tests/unit/commands/installer/layouts.py` keeps the links and records of the package's installer.
 

@@ -13,6 +13,7 @@ from tests.features.upgrades import history
 from tests.features.upgrades.make import PROPERTIES, read_commit, without_owner
 from tests.support.node import BarnabasNode
 from tests.support.ports import free_ports
+from tests.support.waiting import wait_until
 
 FOLDER = Path(__file__).parent / "backups"
 SECURED = {
@@ -52,6 +53,7 @@ def make(checkout: Path) -> Path:
             shutil.rmtree(node.data)
             node.start()
             history.write_members(node.bootstrap)
+            wait_until(lambda: len(history.seen(node.bootstrap)["read_committed"]["compacted"]) == 5, "it is compacted")
             (Path(name) / "expected.json").write_text(json.dumps(everything_seen(node), indent=1))
             assert node.stop() == 0
         finally:
