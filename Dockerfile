@@ -1,5 +1,5 @@
 # The Barnabas image: `docker build -t barnabas .` It replaces apache/kafka, confluentinc/cp-kafka, bitnami/kafka,
-# debezium/kafka and wurstmeister/kafka: see docs/containers.md. Data is in /var/lib/barnabas/data, unless a setting or a
+# debezium/kafka and wurstmeister/kafka: see docs/start/containers.md. Data is in /var/lib/barnabas/data, unless a setting or a
 # mount selects another directory. It runs unprivileged, also on a read-only root. Docker's Pythons are built with
 # profile-guided optimization, which saves a sixth of a node's CPU time.
 ARG PYTHON_IMAGE=python:3.11-slim-bookworm

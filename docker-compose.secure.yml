@@ -7,7 +7,7 @@
 # Other containers mount the volume `clients` instead.
 # Bootstrap servers, from this host: localhost:9092,localhost:9093,localhost:9094; from other containers of the network:
 # node1:29092,node2:29092,node3:29092. Schema registry: https://localhost:8481; from other containers: port 8081 of each
-# node. See docs/containers.md for more.
+# node. See docs/start/containers.md for more.
 name: barnabas-secure
 
 x-image: &image
@@ -121,7 +121,7 @@ services:
       - secrets:/etc/kafka/secrets:ro
       - ./ops/compose:/config:ro
 
-  # Optional: sends a message when something is wrong (docs/watch.md). Set a receiver in .env, and add `--profile watch`.
+  # Optional: sends a message when something is wrong (docs/run/watch.md). Set a receiver in .env, and add `--profile watch`.
   watch:
     <<: *node
     profiles: [watch]

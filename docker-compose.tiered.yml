@@ -1,4 +1,4 @@
-# One node with tiered storage, and an S3 server for it. docs/tiering.md explains the settings.
+# One node with tiered storage, and an S3 server for it. docs/run/tiering.md explains the settings.
 #   docker compose -f docker-compose.tiered.yml up -d --wait
 #   barnabas topic create events -c remote.storage.enable=true -c segment.bytes=1048576 -c local.retention.ms=1000
 # Console: http://localhost:9480. Schema registry: http://localhost:8481; from other containers: http://node:8081.
@@ -73,7 +73,7 @@ services:
       - "127.0.0.1:${CONSOLE_PORT:-9480}:9480"
     volumes: ["node:/var/lib/barnabas/data"]
 
-  # Optional: sends a message when something is wrong (docs/watch.md). Set a receiver in .env, and add `--profile watch`.
+  # Optional: sends a message when something is wrong (docs/run/watch.md). Set a receiver in .env, and add `--profile watch`.
   watch:
     <<: *node
     profiles: [watch]

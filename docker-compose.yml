@@ -6,7 +6,7 @@
 # node1:19092,node2:19092,node3:19092. Prometheus: http://localhost:9090, Grafana: http://localhost:3000.
 # Schema registry: http://localhost:8081, REST proxy: http://localhost:8082; from other containers: each node has both.
 # Ports are opened on this host only, because there is no login; docker-compose.secure.yml has TLS, users and ACLs.
-# The variables below select other ports. See docs/containers.md for more.
+# The variables below select other ports. See docs/start/containers.md for more.
 name: barnabas
 
 x-node: &node
@@ -80,7 +80,7 @@ services:
     ports: ["127.0.0.1:${NODE3_PORT:-9094}:9092"]
     volumes: ["node3:/var/lib/barnabas/data", "known-nodes:/var/lib/barnabas-nodes"]
 
-  # Optional: sends a message when something is wrong (docs/watch.md). Set a receiver in .env, and add `--profile watch`.
+  # Optional: sends a message when something is wrong (docs/run/watch.md). Set a receiver in .env, and add `--profile watch`.
   watch:
     <<: *node
     profiles: [watch]

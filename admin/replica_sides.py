@@ -96,7 +96,7 @@ def plan_keep(
     if not in_sync:
         raise CannotKeepError(
             f"the side of broker {chosen} is not in sync, so it may lack acknowledged records. Wait until it is. If it "
-            'never catches up, only `barnabas keep-history` can keep it ("Two histories of metadata" in repair.md)'
+            'never catches up, only `barnabas keep-history` can keep it ("Two histories of metadata" in fix/repair.md)'
         )
     source = next(each for each in (partition.leader, chosen, *in_sync) if each in in_sync)
     assert source is not None

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 ROOT: Final = Path(__file__).resolve().parents[1]
-PERFORMANCE: Final = Path("docs/performance.md")
+PERFORMANCE: Final = Path("docs/reference/performance.md")
 FURTHER_RESULTS: Final = Path("bench/RESULTS.md")
 """The page for tables that a release does not measure again."""
 NOT_MEASURED: Final = "This has not been measured yet."

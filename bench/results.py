@@ -86,7 +86,14 @@ def commit() -> str:
         done = subprocess.run(["git", *words], capture_output=True, text=True, cwd=DATA.parent, check=False)
         return done.stdout.strip()
 
-    written = ("bench/*.json", "bench/*.md", "README.md", "docs/performance.md", "docs/limits.md", "docs/distance.md")
+    written = (
+        "bench/*.json",
+        "bench/*.md",
+        "README.md",
+        "docs/reference/performance.md",
+        "docs/run/limits.md",
+        "docs/run/distance.md",
+    )
     changed = git("status", "--porcelain", "--untracked-files=no", *(f":!/{pattern}" for pattern in written))
     return (git("describe", "--always") or "unknown") + ("-dirty" if changed else "")
 

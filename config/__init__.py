@@ -1,7 +1,8 @@
 """Configuration: Kafka's keys, files, environment variables and overrides, as typed values.
 
 `keys.py` is the table of all keys, with type, default, limits, update mode, and whether each has an effect here. The
-attributes of `NodeConfig`, docs/configuration.md, DescribeConfigs responses and validation all derive from it.
+attributes of `NodeConfig`, docs/reference/configuration.md, DescribeConfigs responses and validation all derive from
+it.
 
 A setting passes through these steps:
 

@@ -58,7 +58,7 @@ def _describe_remedy(config: QuorumConfig, leader_id: int | None) -> str:
         "To keep one of two histories, stop all nodes, and run the same command on each, with its log directories: "
         f"{format_command(config, config.node_id)} for this node's topics and records, or "
         f"{format_command(config, leader_id)} for the leader's. "
-        'See "Two histories of metadata" in repair.md of the manual'
+        'See "Two histories of metadata" in fix/repair.md of the manual'
     )
 
 
@@ -89,5 +89,5 @@ def check_added_voters(config: QuorumConfig, membership: Membership, election: E
         "elect a leader without this node's metadata. If they already have the cluster's topics, because this node's "
         f"earlier value was wrong or outdated, leave them as they are, and {joining}. If they are new, all topics "
         f"would be lost. {remedy}, stop the new nodes, and move their directories aside. Then follow "
-        '"From one node to three" in setup-by-hand.md of the manual'
+        '"From one node to three" in other-setups/setup-by-hand.md of the manual'
     )

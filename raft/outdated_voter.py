@@ -66,5 +66,5 @@ def _describe(config: QuorumConfig, theirs: CommittedVoters) -> str:
         f"lost disk (after `init`: `barnabas join {config.node_id} HOST --via OTHER_HOST`). "
         "Or stop all nodes, and run "
         f"{format_command(config, other_ids[0])} on each. "
-        'See "A node from an old snapshot" in repair.md of the manual'
+        'See "A node from an old snapshot" in fix/repair.md of the manual'
     )

@@ -365,7 +365,7 @@ def _append(quorum: Quorum, partition: FetchResponse.PartitionData, *, is_fresh:
         if not is_empty and quorum.log_throttle.is_due(("records", quorum.leader_id), quorum.now.ms):
             logger.error(
                 "the records that leader %s sent do not continue the log at %s. If controllers have gone back to old "
-                'disks, see "Two histories of metadata" in repair.md of the manual',
+                'disks, see "Two histories of metadata" in fix/repair.md of the manual',
                 quorum.leader_id,
                 outline.end,
             )

@@ -1,4 +1,4 @@
-"""The limits of all three languages, and helpers that enforce them. docs/schemas.md lists them for users."""
+"""The limits of all three languages, and helpers that enforce them. docs/develop/schemas.md lists them for users."""
 
 from __future__ import annotations
 

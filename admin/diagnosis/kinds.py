@@ -1,4 +1,4 @@
-"""The kinds of findings. Each is declared once, and `make docs` writes docs/findings-reference.md from here.
+"""The kinds of findings. Each is declared once, and `make docs` writes docs/reference/findings.md from here.
 
 The order of the declarations is that of a watcher's message: a kind comes before those that can be its symptoms. Kinds
 without a headline come last, wherever they are declared.
@@ -61,7 +61,7 @@ class Kind(str):
     area: Area
     urgency: Urgency
     meaning: str
-    """Markdown, with links relative to docs/."""
+    """Markdown, with links relative to docs/reference/."""
     impact: Impact
     headline: str
     """Names the cause in a message's title. It has no name that an application can choose. `{host}` needs a subject
@@ -135,7 +135,7 @@ def _declare_bootstrap(outcome: Outcome, impact: Impact, headline: str) -> Kind:
 
 
 def _declare_safeguard(reason: Reason) -> Kind:
-    """Its cause is in docs/safeguards.md, and its severity is with its remedy in `findings/safeguards.py`."""
+    """Its cause is in docs/fix/safeguards.md, and its severity is with its remedy in `findings/safeguards.py`."""
     is_of_backup = reason in (Reason.BACKUP_EXPIRY_STOPPED, Reason.BACKUP_STORE_REPLACED)
     impact, headline = (Impact.RISK, "the backup is at risk") if is_of_backup else (Impact.UNKNOWN, "")
     if reason is Reason.REPLICAS_DIFFER:
@@ -157,7 +157,7 @@ DISK_HANGS: Final = _declare(
     "disk-hangs",
     Area.DISKS,
     Urgency.CRITICAL,
-    "A write or sync [does not end](failover.md).",
+    "A write or sync [does not end](../internals/failover.md).",
     impact=Impact.NODE_UNUSABLE,
     headline="the disk of {host} hangs",
     alerts="DiskHangs BrokerImpaired",
@@ -187,7 +187,7 @@ LISTENER_UNREACHABLE: Final = _declare(
     "listener-unreachable",
     Area.CONNECTIONS,
     Urgency.VARIES,
-    "A port of a node [is closed](failover.md). The alerts need several nodes.",
+    "A port of a node [is closed](../internals/failover.md). The alerts need several nodes.",
     impact=Impact.NODE_UNUSABLE,
     headline="a port of {host} is closed",
     alerts="ListenerUnreachable BrokerImpaired",
@@ -251,7 +251,7 @@ DISK_NEARLY_FULL: Final = _declare(
     "disk-nearly-full",
     Area.DISKS,
     Urgency.VARIES,
-    "A disk is nearly or [entirely full](operate.md#a-full-disk).",
+    "A disk is nearly or [entirely full](../run/operate.md#a-full-disk).",
     impact=Impact.NODE_DEGRADED,
     headline="the disk of {host} is running out of space",
     alerts="KafkaRunningOutOfSpace",
@@ -330,7 +330,7 @@ LOGIN_REFUSED: Final = _declare(
     "login-refused",
     Area.REFUSALS,
     Urgency.SENT_NOTE,
-    "An application [keeps failing](refusals.md) to log in.",
+    "An application [keeps failing](../fix/refusals.md) to log in.",
     impact=Impact.APPLICATION,
     headline="an application cannot log in",
     alerts="RefusedOrDropped",
@@ -443,7 +443,7 @@ GROUP_STUCK: Final = _declare(
     "group-stuck",
     Area.APPLICATIONS,
     Urgency.SENT_NOTE,
-    "A group has members, and its offset [does not move](lag.md).",
+    "A group has members, and its offset [does not move](../fix/lag.md).",
     impact=Impact.APPLICATION,
     headline="a consumer is stuck",
     alerts="ConsumerGroupStuck",
@@ -488,7 +488,7 @@ RECORDS_EXPIRED: Final = _declare(
     "records-expired",
     Area.REFUSALS,
     Urgency.SENT_NOTE,
-    "Records [were deleted](lag.md#losses) before a group had committed them, so it may not have read them.",
+    "Records [were deleted](../fix/lag.md#losses) before a group had committed them, so it may not have read them.",
     impact=Impact.APPLICATION,
     headline="records were deleted before a consumer had committed them",
     alerts="RefusedOrDropped",
@@ -497,7 +497,7 @@ OFFSETS_EXPIRED: Final = _declare(
     "offsets-expired",
     Area.REFUSALS,
     Urgency.SENT_NOTE,
-    "The offsets of a stopped group [have expired](lag.md#losses) while its records wait.",
+    "The offsets of a stopped group [have expired](../fix/lag.md#losses) while its records wait.",
     impact=Impact.APPLICATION,
     headline="a stopped consumer has lost its position",
     alerts="RefusedOrDropped",
@@ -506,7 +506,7 @@ GROUP_NEAR_RETENTION: Final = _declare(
     "group-near-retention",
     Area.APPLICATIONS,
     Urgency.SENT_NOTE,
-    "An active group's unread records have used 80 % of their [retention](lag.md#retention).",
+    "An active group's unread records have used 80 % of their [retention](../fix/lag.md#retention).",
     impact=Impact.APPLICATION,
     headline="unread records will soon be deleted",
     alerts="UnreadRecordsNearRetention",
@@ -558,7 +558,7 @@ BACKUP_BEHIND: Final = _declare(
     "backup-behind",
     Area.BACKUP,
     Urgency.WARNING,
-    "The [backup](backup.md#monitoring) is more than a minute behind.",
+    "The [backup](../run/backup.md#monitoring) is more than a minute behind.",
     impact=Impact.RISK,
     headline="the backup is at risk",
     alerts="BackupTooOld",
@@ -659,7 +659,7 @@ QUORUM_NEEDS_MACHINE: Final = _declare(
     "quorum-needs-machine",
     Area.CONTROLLERS,
     Urgency.VARIES,
-    "The quorum has no majority without [one machine](machines.md).",
+    "The quorum has no majority without [one machine](../internals/machines.md).",
     impact=Impact.RISK,
     headline="the loss of one machine would stop the cluster",
     why_no_alert="the metrics do not say which nodes share a machine",
@@ -668,7 +668,7 @@ REPLICAS_SHARE_MACHINE: Final = _declare(
     "replicas-share-machine",
     Area.PARTITIONS,
     Urgency.VARIES,
-    "Partitions have so many replicas on [one machine](machines.md) that they stop without it.",
+    "Partitions have so many replicas on [one machine](../internals/machines.md) that they stop without it.",
     impact=Impact.RISK,
     headline="the loss of one machine would stop partitions",
     why_no_alert="the metrics do not say which nodes share a machine",
@@ -685,7 +685,7 @@ TOPIC_DURABILITY: Final = _declare(
     "topic-durability",
     Area.SETTINGS,
     Urgency.NOTE_SENT_AFTER_INIT,
-    "A topic's settings are [weaker](watch.md#weak-topics) than the cluster's.",
+    "A topic's settings are [weaker](../run/watch.md#weak-topics) than the cluster's.",
     impact=Impact.RISK,
     headline="a topic could lose records",
     why_no_alert="It depends on the defaults in the files of all nodes.",
@@ -711,10 +711,10 @@ BROKER_CORDONED: Final = _declare(
     "broker-cordoned", Area.NODES, Urgency.NOTE, "A broker is cordoned and has no replicas, as after a decommission."
 )
 CLUSTER_UNBALANCED: Final = _declare(
-    "cluster-unbalanced", Area.NODES, Urgency.NOTE, "[Rebalancing](rebalancing.md) would even out the brokers."
+    "cluster-unbalanced", Area.NODES, Urgency.NOTE, "[Rebalancing](../run/rebalancing.md) would even out the brokers."
 )
 BROKERS_OF_TWO_RELEASES: Final = _declare(
-    "brokers-of-two-releases", Area.NODES, Urgency.WARNING, "Only some brokers are [upgraded](upgrade.md)."
+    "brokers-of-two-releases", Area.NODES, Urgency.WARNING, "Only some brokers are [upgraded](../run/upgrade.md)."
 )
 UPGRADE_NOT_FINALIZED: Final = _declare(
     "upgrade-not-finalized", Area.NODES, Urgency.WARNING, "All brokers are upgraded, and `cluster upgrade` has not run."
@@ -757,7 +757,7 @@ LOG_NOT_COMPACTED: Final = _declare(
     "log-not-compacted", Area.DISKS, Urgency.WARNING, "A broker cannot compact a log.", alerts="UncleanablePartitions"
 )
 REPAIR_RUNNING: Final = _declare(
-    "repair-running", Area.DISKS, Urgency.WARNING, "A broker is [repairing](repair.md) holes in its logs."
+    "repair-running", Area.DISKS, Urgency.WARNING, "A broker is [repairing](../fix/repair.md) holes in its logs."
 )
 SEGMENTS_REPAIRED: Final = _declare(
     "segments-repaired", Area.DISKS, Urgency.NOTE, "A broker has repaired segments in the last day."
@@ -813,7 +813,7 @@ RETENTION_HELD: Final = _declare(
     "retention-held",
     Area.SETTINGS,
     Urgency.SENT_NOTE,
-    "After a restore or an adoption, you have not [chosen a retention](recovery.md#the-retention-hold) yet.",
+    "After a restore or an adoption, you have not [chosen a retention](../fix/recovery.md#the-retention-hold) yet.",
     alerts="RetentionHeld",
 )
 RETENTION_DIFFERS: Final = _declare(
@@ -834,7 +834,7 @@ CLUSTER_FILE_APPLIED: Final = _declare(
     "cluster-file-applied",
     Area.SETTINGS,
     Urgency.NOTE,
-    "The [cluster file](apply.md) is applied, except for ACLs, which need an authorizer.",
+    "The [cluster file](../develop/apply.md) is applied, except for ACLs, which need an authorizer.",
 )
 CLUSTER_FILE_PENDING: Final = _declare(
     "cluster-file-pending",
@@ -876,7 +876,7 @@ TIERED_STORE_UNUSABLE: Final = _declare(
     "tiered-store-unusable",
     Area.TIERED_STORAGE,
     Urgency.CRITICAL,
-    "A broker cannot use the [store](tiering.md#when-the-store-fails).",
+    "A broker cannot use the [store](../run/tiering.md#when-the-store-fails).",
 )
 TIERED_READS_FAIL: Final = _declare(
     "tiered-reads-fail",
@@ -911,7 +911,7 @@ UNKNOWN_PROBLEM: Final = _declare(
     "unknown-problem",
     Area.CHECKS,
     Urgency.SENT_NOTE,
-    "A [newer broker](watch-internals.md#brokers-that-hang-or-are-newer) reports a problem that this release cannot "
+    "A [newer broker](../internals/watch.md#brokers-that-hang-or-are-newer) reports a problem that this release cannot "
     "describe. It has the broker's name for its kind, if there is one.",
     impact=Impact.APPLICATION,
     headline="a newer broker reports a problem",
@@ -921,8 +921,8 @@ UNKNOWN_STATUS: Final = _declare(
     "unknown-status",
     Area.CHECKS,
     Urgency.NOTE,
-    "A [newer broker](watch-internals.md#brokers-that-hang-or-are-newer) reports other values that this release does "
-    "not know.",
+    "A [newer broker](../internals/watch.md#brokers-that-hang-or-are-newer) reports other values that this release "
+    "does not know.",
     why_no_alert="It is about the release that checks.",
 )
 # Unlike `not-looked-at`, this is not sent: its causes can be intended, and last forever.
@@ -930,7 +930,7 @@ ACCESS_NOT_CHECKED: Final = _declare(
     "access-not-checked",
     Area.CHECKS,
     Urgency.NOTE,
-    "A [client listener or registry](watch-internals.md#listeners-and-the-registry) was not checked.",
+    "A [client listener or registry](../internals/watch.md#listeners-and-the-registry) was not checked.",
     why_no_alert="It is about the machine that checks.",
 )
 REFUSALS_HIDDEN: Final = _declare(

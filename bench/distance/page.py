@@ -9,7 +9,7 @@ from bench.pages import NOT_MEASURED, ROOT, Section, wrap
 from bench.results import Results, describe_conditions, median_and_spread
 
 DATA: Final = ROOT / "bench/distance.json"
-PAGE: Final = Path("docs/distance.md")
+PAGE: Final = Path("docs/run/distance.md")
 NAME: Final = "distance"
 COLUMNS: Final = {
     "tcp": "one TCP connection",

@@ -1,4 +1,4 @@
-"""Generates the sections of docs/performance.md and docs/limits.md that show the stored results of the scenarios."""
+"""Generates the sections of the manual's pages on performance and limits that show the scenarios' stored results."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from bench.pages import NOT_MEASURED, PERFORMANCE, ROOT, Section, wrap
 from bench.results import Results, Rounds, describe_conditions, median_and_spread, server_title, three_digits
 
 DATA: Final = ROOT / "bench/fleet.json"
-LIMITS: Final = Path("docs/limits.md")
+LIMITS: Final = Path("docs/run/limits.md")
 PLANNED_SHARE: Final = 2 / 3
 """Two nodes must be able to carry the load of three."""
 

@@ -21,7 +21,7 @@ SYSTEM_PREFIX: Final = Path("/opt/barnabas")
 SYSTEM_DIRECTORY: Final = Path("/etc/barnabas")
 UNIT: Final = Path("/etc/systemd/system/barnabas.service")
 SECRET_KEY: Final = "barnabas.backup.secret"
-RESTORE_ADVICE: Final = 'see "Going back by a restore" in upgrade.md of the manual'
+RESTORE_ADVICE: Final = 'see "Going back by a restore" in run/upgrade.md of the manual'
 UNCHECKED_LEVELS: Final = (
     "the cluster's feature levels cannot be checked, because no node of this installation serves. If `barnabas cluster "
     "upgrade` has raised one that the older release does not support, the node will not start: then run the newer "
@@ -45,7 +45,7 @@ def check(prefix: Path, *, warns_of_levels: bool) -> None:
             if is_encrypted:
                 sys.exit(
                     f"barnabas: {file} has the secret of an encrypted backup, which the older release can neither read "
-                    "nor continue. Stay on the installed release; see upgrade.md in the manual. Nothing was changed"
+                    "nor continue. Stay on the installed release; see run/upgrade.md in the manual. Nothing was changed"
                 )
     if warns_of_levels and not (units and _is_serving()):
         print(f"barnabas: warning: {UNCHECKED_LEVELS}", file=sys.stderr)

@@ -61,7 +61,7 @@ class LocalNode:
             raise SetupError(
                 f"the node runs, and without {self.installation.key} from `barnabas init`, this command cannot ask its "
                 "cluster. Run `barnabas cluster can-stop` and `sudo systemctl stop barnabas` first; see "
-                "upgrade.md in the manual"
+                "run/upgrade.md in the manual"
             )
         node_id = self.setup.node.id
         try:

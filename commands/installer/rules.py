@@ -21,7 +21,7 @@ VENV: Final = "venv"
 """The name of a virtual environment among the releases."""
 NO_PREVIOUS_RELEASE: Final = (
     "this machine has no previous release to go back to. Run the older release's package instead. That of 0.5.0 needs "
-    '`sudo barnabas uninstall` first, which keeps all data; see "Installing an older release" in upgrade.md'
+    '`sudo barnabas uninstall` first, which keeps all data; see "Installing an older release" in run/upgrade.md'
 )
 _PYTHON_COMMAND: Final = re.compile(r'("[^"]+"|\S+) -P -m barnabas(?= )')
 

@@ -31,5 +31,5 @@ def check_program(settings_file: Path | None) -> None:
         if key.endswith("sasl.enabled.mechanisms") and "GSSAPI" in value.upper() and find_spec("gssapi") is None:
             raise SetupError(
                 f"{settings_file} has GSSAPI in {key}, and the package does not include Kerberos. Keep this node in a "
-                "virtual environment; see upgrade.md in the manual"
+                "virtual environment; see run/upgrade.md in the manual"
             )

@@ -300,7 +300,7 @@ def _next_steps(
         else:
             lines.append(
                 "The backup has ACLs, so the node does not start until it has an authorizer: "
-                'see "ACLs" in security.md of the manual.'
+                'see "ACLs" in run/security.md of the manual.'
             )
     url = "" if options.read_only else options.fork or options.url
     if (configs[0].barnabas_backup_url or "") != url:

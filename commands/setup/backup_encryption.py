@@ -84,7 +84,7 @@ def describe_encryption(installation: Installation, key: ClusterKey) -> list[str
     lines = ["Backup    It is encrypted. Its secret is in the key, and nobody can restore it without that."]
     config = load_config(installation)
     if config.is_tiering_enabled and store_settings(config).format.key_pair is None:
-        lines.append("Tiering   The segments of tiered topics are NOT encrypted: see tiering.md in the manual.")
+        lines.append("Tiering   The segments of tiered topics are NOT encrypted: see run/tiering.md in the manual.")
     elif config.is_tiering_enabled:
         lines += [
             "Tiering   New segments of tiered topics are encrypted too, with key pairs that the key lacks: save those",

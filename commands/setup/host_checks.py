@@ -118,7 +118,7 @@ def check_service_access(user_id: int, data: Path) -> None:
     if not succeeds_as(user_id, [*UNIT_PROGRAM, "--version"]):
         raise SetupError(
             f"the user {SERVICE_USER} cannot run {UNIT_PROGRAM[0]}, as happens with an installation in a home folder. "
-            "Install Barnabas in /opt/barnabas, readable for all; see 'On a server' in install.md of the manual"
+            "Install Barnabas in /opt/barnabas, readable for all; see 'On a server' in start/install.md of the manual"
         )
     check_can_enter(user_id, find_existing_parent(data.parent))
     if data.is_dir() and data.stat().st_uid != user_id and read_identity(data) is None and list_contents(data):

@@ -1,4 +1,4 @@
-"""Generates docs/configuration.md for readers and attributes.py for the type checker, from the table of keys.
+"""Generates docs/reference/configuration.md for readers and attributes.py for the type checker, from the table of keys.
 
 `python -m docs.generators.config_document` (`make docs`) writes both; a test fails if they are stale.
 """
@@ -56,7 +56,7 @@ class BrokerAttributes:
 
 _DOCUMENT_HEAD = """# Configuration
 
-[All pages of the manual](README.md)
+[All pages of the manual](../README.md)
 
 Generated from `config/keys.py` by `make docs`; edit that table.
 
@@ -71,20 +71,20 @@ Keys, defaults and allowed values are those of Apache Kafka 4.4.0.
 | give new topics more partitions or replicas | `num.partitions`, `default.replication.factor` |
 | disable automatic topic creation | `auto.create.topics.enable=false` |
 
-Change settings of a running cluster with [`barnabas config set`](commands.md#groups-settings-partitions). The column
-*changes* says for each key whether that is possible: for the whole cluster, for each broker, or only by a restart
-(read-only).
+Change settings of a running cluster with [`barnabas config set`](../develop/commands.md#groups-settings-partitions).
+The column *changes* says for each key whether that is possible: for the whole cluster, for each broker, or only by a
+restart (read-only).
 
 ## Where settings come from
 
 The first of these that sets a key wins. `barnabas properties` prints the result.
 
 1. `--data`, `--port` and `--override KEY=VALUE` on the command line.
-2. Environment variables, as in [Apache Kafka's images](containers.md): `KAFKA_LOG_DIRS` is `log.dirs`; two underscores
-   mean one, and three a dash. `--no-environment` ignores them.
+2. Environment variables, as in [Apache Kafka's images](../start/containers.md): `KAFKA_LOG_DIRS` is `log.dirs`; two
+   underscores mean one, and three a dash. `--no-environment` ignores them.
 3. The file: `barnabas serve server.properties`. Any encoding and line endings work.
-4. The defaults. Without a file they are those of [a single node](setup-by-hand.md#one-node), unless you set
-   `controller.quorum.*` or only one role: that describes a cluster, which gets Apache Kafka's defaults.
+4. The defaults. Without a file they are those of [a single node](../other-setups/setup-by-hand.md#one-node), unless you
+   set `controller.quorum.*` or only one role: that describes a cluster, which gets Apache Kafka's defaults.
 
 Unknown keys cause a warning. Invalid values prevent the start, with a message that names the key, the value, its
 source, and the allowed values.
@@ -183,7 +183,7 @@ def _row(key: ConfigKey) -> str:
 
 def main() -> None:
     (ROOT / "config" / "attributes.py").write_text(attributes_module(), encoding="utf-8")
-    document = ROOT / "docs" / "configuration.md"
+    document = ROOT / "docs/reference/configuration.md"
     document.parent.mkdir(exist_ok=True)
     document.write_text(configuration_document(), encoding="utf-8")
 

@@ -1,4 +1,4 @@
-"""Writes the table of statuses in docs/extensions.md. The rest of that page is written by hand."""
+"""Writes the table of statuses in docs/reference/extensions.md. The rest of that page is written by hand."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from protocol.extensions.node_status import REMOTE_CALLS, STATUSES, Status
 
-DOCUMENT: Final = Path(__file__).parents[1] / "extensions.md"
+DOCUMENT: Final = Path(__file__).parents[1] / "reference/extensions.md"
 _HEADER: Final = (
     "| key | contents | returned | permissions on the cluster | above 32 KiB, it |\n|---|---|---|---|---|\n"
 )

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import json
 import logging
+import posixpath
 import re
 from functools import partial
 from pathlib import Path
 from typing import Final
 
+import yaml
 from markdown_it import MarkdownIt
 from mkdocs.config.defaults import MkDocsConfig
 from mkdocs.structure.files import File, Files
@@ -32,6 +34,16 @@ INTRODUCTION_BOOST: Final = 0.4
 
 _LINK: Final = re.compile(r"\[(?P<text>[^\]]*)\]\((?P<path>[^)#:\s]+)(?P<anchor>#[^)\s]*)?\)")
 _LIST_MARKER: Final = re.compile(r" *(?:[-*]|\d+\.) ")
+_REDIRECT: Final = """\
+<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<title>This page has moved</title>
+<link rel="canonical" href="{address}">
+<script>location.replace("{address}" + location.search + location.hash)</script>
+<noscript><meta http-equiv="refresh" content="0; url={address}"></noscript>
+<p>This page has moved to <a href="{address}">{address}</a>.
+"""
 
 
 def on_config(config: MkDocsConfig) -> None:
@@ -61,7 +73,20 @@ def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, files: Fil
 
 
 def on_post_build(config: MkDocsConfig) -> None:
-    path = Path(config.site_dir, "search/search_index.json")
+    _write_redirects(Path(config.site_dir), yaml.safe_load(Path(config.docs_dir, "site/redirects.yml").read_text()))
+    _weigh_search_index(Path(config.site_dir, "search/search_index.json"))
+
+
+def _write_redirects(site: Path, redirects: dict[str, str]) -> None:
+    for old, new in redirects.items():
+        page = site / f"{old}.html"
+        if page.exists() or not (site / f"{new}.html").exists():
+            logger.warning("redirects.yml leads from %s to %s, but only the second must be a page", old, new)
+        else:
+            page.write_text(_REDIRECT.format(address=posixpath.relpath(site / f"{new}.html", page.parent)))
+
+
+def _weigh_search_index(path: Path) -> None:
     index = json.loads(path.read_text())
     for section in index["docs"]:
         if "#" not in section["location"]:
@@ -86,7 +111,8 @@ def _rewrite_link(source: Path, config: MkDocsConfig, link: re.Match[str]) -> st
     docs, text, anchor = Path(config.docs_dir).resolve(), link["text"], link["anchor"] or ""
     target = (source.parent / link["path"]).resolve()
     if name := _find_on_site(target, docs):
-        return f"[{text}]({name}{anchor})"
+        folder = source.parent if source.is_relative_to(docs) else docs
+        return f"[{text}]({posixpath.relpath(docs / name, folder)}{anchor})"
     if not target.exists():
         logger.warning("%s links to %s, which does not exist", source.name, link["path"])
         return text

@@ -1,4 +1,4 @@
-# The users of docker-compose.secure.yml, and their permissions. The nodes apply this file when they start: docs/apply.md.
+# The users of docker-compose.secure.yml, and their permissions. The nodes apply this file when they start: docs/develop/apply.md.
 users:
   app: {password-file: /etc/kafka/secrets/app.password, mechanisms: [SCRAM-SHA-512]}
   barnabas-registry: {password-file: /etc/kafka/secrets/barnabas-registry.password, mechanisms: [SCRAM-SHA-512]}

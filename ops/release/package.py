@@ -22,7 +22,7 @@ from ops.release.package_runtime import GLIBC_MINOR, SITE_PACKAGES, build_runtim
 
 SCRIPTS = ROOT / "ops" / "package"
 MANUAL = (
-    *("*.md", "LICENSE", "NOTICE", "docs/*.md", "docs/pictures/*"),
+    *("*.md", "LICENSE", "NOTICE", "docs/**/*.md", "docs/pictures/*"),
     # Its recipes use these.
     *("ops/certificates.sh", "ops/grafana/dashboards/*", "ops/prometheus/*", "ops/systemd/*"),
 )

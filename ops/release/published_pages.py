@@ -15,7 +15,7 @@ _INSTALL: Final = (
 _FIXTURE: Final = ('"git+URL#subdirectory=barnabas/testing"', "pytest-barnabas")
 REPLACEMENTS: Final = {
     "README.md": (_INSTALL, (" or later. In a clone:", " or later:")),
-    "docs/install.md": (
+    "docs/start/install.md": (
         _INSTALL,
         (" It is not published on PyPI or in an image\nregistry, so you install it from this repository.", ""),
         (", and run this in a clone:", ", and run:"),
@@ -30,13 +30,13 @@ REPLACEMENTS: Final = {
         ("[Build it](#building-the-package) once", "[Download it]({repository}/releases)"),
         ("'.[sql,gssapi]'", "'barnabas[sql,gssapi]'"),
     ),
-    "docs/testing.md": (
+    "docs/develop/testing.md": (
         (" `URL` is this repository's clone address.", ""),
         ("git+URL                                   #", "barnabas          #"),
         _FIXTURE,
         ("git+URL", "barnabas"),
     ),
-    "docs/tutorial.md": ((" Replace `URL` with this repository's clone address.", ""), _FIXTURE),
+    "docs/start/tutorial.md": ((" Replace `URL` with this repository's clone address.", ""), _FIXTURE),
 }
 """For each page, its texts for a clone and their published forms, in the order in which they are replaced."""
 

@@ -27,7 +27,7 @@ def outdated_copies(version: str, root: Path = ROOT) -> dict[Path, str]:
     """Returns the files that repeat another version, each with its corrected text."""
     copies = {
         root / CHART / "Chart.yaml": r"(?m)^((?:version|appVersion): )\S+",
-        root / "docs" / "kubernetes.md": r"(REGISTRY/barnabas:)\d[\w.-]*",
+        root / "docs/other-setups/kubernetes.md": r"(REGISTRY/barnabas:)\d[\w.-]*",
     }
     texts = {path: re.sub(pattern, rf"\g<1>{image_tag(version)}", path.read_text()) for path, pattern in copies.items()}
     return {path: text for path, text in texts.items() if text != path.read_text()}

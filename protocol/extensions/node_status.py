@@ -1,7 +1,8 @@
 """The table of a node's statuses: the private keys of DescribeConfigs for a broker.
 
-The handler (`broker/api/handlers/node_status.py`), the collector of `doctor` and docs/extensions.md read this table.
-`broker/node/status_sources.py` says where each value comes from. A text is sent as it is, and any other type as JSON.
+The handler (`broker/api/handlers/node_status.py`), the collector of `doctor` and docs/reference/extensions.md read this
+table. `broker/node/status_sources.py` says where each value comes from. A text is sent as it is, and any other type as
+JSON.
 """
 
 from __future__ import annotations
@@ -106,7 +107,7 @@ def _remove_users(status: SaturationStatus) -> SaturationStatus:
 BACKUP: Final = Status(
     BACKUP_STATUS_PREFIX,
     dict[str, str],
-    "the state of the [backup](backup.md), as a text for each key",
+    "the state of the [backup](../run/backup.md), as a text for each key",
     access=Access.DESCRIBE_CONFIGS,
     overflow=Overflow.CUT_TEXT,
     selection=Selection.LISTED,
@@ -130,7 +131,7 @@ STORE_ERROR: Final = Status(
 SAFEGUARDS: Final = Status(
     SAFEGUARDS_KEY,
     list[Safeguard],
-    "the active [safeguards](safeguards.md)",
+    "the active [safeguards](../fix/safeguards.md)",
     access=Access.DESCRIBE_CONFIGS,
     overflow=Overflow.DROP_LAST_ROWS,
     selection=Selection.LISTED,
@@ -190,7 +191,7 @@ SATURATION: Final = Status(
 REFUSALS: Final = Status(
     REFUSALS_KEY,
     list[Refusal],
-    "recent [refusals](refusals.md), with the problems first",
+    "recent [refusals](../fix/refusals.md), with the problems first",
     access=Access.DESCRIBE_CONFIGS,
     overflow=Overflow.DROP_LAST_ROWS,
     details=Details("anything but `null`", Access.ALTER, None),
@@ -206,7 +207,7 @@ CONTROLLERS: Final = Status(
 HOSTS: Final = Status(
     HOSTS_KEY,
     dict[int, str],
-    "the [machine](machines.md) of each registered broker",
+    "the [machine](../internals/machines.md) of each registered broker",
     access=Access.DESCRIBE_CONFIGS,
     overflow=Overflow.REFUSE,
 )

@@ -17,7 +17,7 @@ SAFEGUARDS_KEY: Final = "barnabas.safeguards.status"
 
 
 class Reason(StrEnum):
-    """Each has a remedy in admin/diagnosis/findings/safeguards.py, and a row in docs/safeguards.md."""
+    """Each has a remedy in admin/diagnosis/findings/safeguards.py, and a row in docs/fix/safeguards.md."""
 
     SETTING_UNUSABLE = "setting-unusable"
     FOREIGN_FOLDER = "foreign-folder"

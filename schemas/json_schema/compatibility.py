@@ -1,7 +1,7 @@
 """Whether a reader's JSON Schema accepts the values of a writer's, by the rules of Confluent's registry 8.
 
 The rules compare keyword with keyword; they do not reason about sets of values. So they refuse some harmless changes,
-and they allow some harmful ones, which docs/schemas.md lists.
+and they allow some harmful ones, which docs/develop/schemas.md lists.
 """
 
 from __future__ import annotations

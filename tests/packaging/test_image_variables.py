@@ -185,6 +185,6 @@ def test_redpandas_commands_name_the_recipe():
         ! image rpk cluster info
         image id -u appuser
     """)
-    assert said.count('"In place of Redpanda" in containers.md') == 3
+    assert said.count('"In place of Redpanda" in start/containers.md') == 3
     assert said.endswith("\n1000\n")
-    assert "\n## In place of Redpanda\n" in (ROOT / "docs/containers.md").read_text()
+    assert "\n## In place of Redpanda\n" in (ROOT / "docs/start/containers.md").read_text()

@@ -73,7 +73,7 @@ def install(folder, *requirements):
 
 @pytest.mark.parametrize("installer", ["pip", "uv"])
 def test_the_fixture_changes_no_library_of_an_application(installer, uv, repository, tool_folder, tmp_path):
-    [in_manual] = set(re.findall(r'pip install "(git\+URL#[^"]+)"', (ROOT / "docs/testing.md").read_text()))
+    [in_manual] = set(re.findall(r'pip install "(git\+URL#[^"]+)"', (ROOT / "docs/develop/testing.md").read_text()))
     requirement = in_manual.replace("URL", repository[0].as_uri())
     environment = tmp_path / "environment"
     programs = install(environment, *APPLICATION)
@@ -137,8 +137,8 @@ def test_the_manual_installs_replaces_and_removes_it_with_pipx(repository, tmp_p
     clone, version = repository
     path = f"{tmp_path}/bin:{install(tmp_path / 'pipx', 'pipx')}:{os.environ['PATH']}"
     variables = {"PATH": path, "PIPX_HOME": tmp_path / "home", "PIPX_BIN_DIR": tmp_path / "bin"}
-    replacement, removal = re.findall(r"`(pipx .*?)`", section("install"))
-    for script in (*blocks("install", "", "sh"), f"{replacement}; barnabas version"):
+    replacement, removal = re.findall(r"`(pipx .*?)`", section("start/install"))
+    for script in (*blocks("start/install", "", "sh"), f"{replacement}; barnabas version"):
         assert version in run("sh", "-ec", script, cwd=clone, **variables).splitlines()[-1]
     run("sh", "-ec", removal, **variables)
     assert not (tmp_path / "bin/barnabas").exists()
@@ -146,18 +146,22 @@ def test_the_manual_installs_replaces_and_removes_it_with_pipx(repository, tmp_p
 
 def test_three_services_are_installed_and_upgraded_and_survive_the_loss_of_any_one(repository, tmp_path):
     clone = shutil.copytree(repository[0], tmp_path / "clone")
-    _, installation = blocks("install", "In a virtual environment", "sh")
-    preparation, _, format_first, format_other, enabling = blocks("setup-by-hand", "systemd", "sh")
-    own_check = blocks("upgrade-other-setups", "Nodes set up by hand", "sh")[0].splitlines()[0]
-    upgrade = re.sub(r".*can-stop.*", own_check, *blocks("upgrade-other-setups", "In a virtual environment", "sh"))
-    check = blocks("setup-by-hand", "Several nodes", "sh")[-1]
+    _, installation = blocks("start/install", "In a virtual environment", "sh")
+    preparation, _, format_first, format_other, enabling = blocks("other-setups/setup-by-hand", "systemd", "sh")
+    own_check = blocks("other-setups/upgrade", "Nodes set up by hand", "sh")[0].splitlines()[0]
+    upgrade = re.sub(r".*can-stop.*", own_check, *blocks("other-setups/upgrade", "In a virtual environment", "sh"))
+    check = blocks("other-setups/setup-by-hand", "Several nodes", "sh")[-1]
     with ExitStack() as stack:
         site = Site(tmp_path, stack)
         site.bootstrap = site.localize("host1.example:9092,host2.example:9092")
         machines = {each: ServiceMachine(tmp_path / f"host{each}", site.localize) for each in (1, 2, 3)}
         for node_id, machine in machines.items():
             stack.callback(machine.kill)
-            text = re.sub(r"(//host|id=)1", rf"\g<1>{node_id}", *blocks("setup-by-hand", "Several nodes", "properties"))
+            text = re.sub(
+                r"(//host|id=)1",
+                rf"\g<1>{node_id}",
+                *blocks("other-setups/setup-by-hand", "Several nodes", "properties"),
+            )
             (clone / "server.properties").write_text(machine.relocate(text))
             own_format = (format_first if node_id == 1 else format_other).replace("CLUSTER_ID", CLUSTER_ID)
             machine.follow(installation + preparation + own_format + enabling, clone)

@@ -36,7 +36,7 @@ def test_a_running_node_keeps_its_files_through_an_upgrade(tmp_path):
     assert {each.stat().st_mode & 0o777 for each in (prefix, release, *files)} == {0o644, 0o755}
     assert json.loads(run(command, "version", "--json", PYTHONHOME="/nowhere"))["c_extension"]
     for pattern in (
-        "manual/docs/upgrade.md",
+        "manual/docs/run/upgrade.md",
         *(f"licenses/{each}/**/LICENSE*" for each in ("python", "openssl", "uvloop", "obstore")),
     ):
         assert any(release.glob(pattern)), pattern

@@ -1,4 +1,4 @@
-"""Each system and Python of docs/install.md gets the libraries that the page says, and a wheel of each."""
+"""Each system and Python of docs/start/install.md gets the libraries that the page says, and a wheel of each."""
 
 import email
 import itertools
@@ -20,7 +20,7 @@ from packaging.requirements import Requirement
 from tests.packaging.programs import ROOT, run
 from tests.support.manual import section
 
-PAGE = section("install") + section("install", "Platforms")
+PAGE = section("start/install") + section("start/install", "Platforms")
 OLDEST_PYTHON, NEWEST_PYTHON = map(int, re.search(r"Python 3\.(\d+) to 3\.(\d+)", PAGE).groups())
 PYTHONS = [f"3.{minor}" for minor in range(OLDEST_PYTHON, NEWEST_PYTHON + 1)]
 GLIBC_MINOR = re.search(r"glibc 2\.(\d+) or later", PAGE)[1]

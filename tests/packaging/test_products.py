@@ -156,7 +156,7 @@ def test_debezium_has_its_variables_paths_and_commands(tmp_path):
 
 
 def redpanda_recipe(name):
-    recipe, _ = blocks("containers", "In place of Redpanda", "yaml")
+    recipe, _ = blocks("start/containers", "In place of Redpanda", "yaml")
     recipe = recipe.replace("image: barnabas", f"image: {IMAGE}").replace("127.0.0.1:19092:", "127.0.0.1:${PORT}:")
     file = yaml.safe_load(recipe.replace("localhost:19092", "127.0.0.1:${PORT}"))
     return {**file, "name": name, "x-reach": {"inside": "redpanda:9092", "host": "127.0.0.1:${PORT}"}}
@@ -176,7 +176,7 @@ def test_posthog_creates_topics_in_a_container_that_waits_for_the_broker(tmp_pat
 
 def test_huly_logs_in_with_a_password(tmp_path):
     file = redpanda_recipe("huly")
-    _, with_password = blocks("containers", "In place of Redpanda", "yaml")
+    _, with_password = blocks("start/containers", "In place of Redpanda", "yaml")
     file["services"]["redpanda"]["environment"] |= yaml.safe_load(with_password)["environment"]
     del file["services"]["topics"]
     file["x-reach"] |= {"login": ["app", PASSWORD], "mechanisms": ["SCRAM-SHA-256", "PLAIN"]}
@@ -194,12 +194,12 @@ def test_tempo_needs_only_the_broker(tmp_path):
 
 @pytest.mark.parametrize("command", ["redpanda start --smp 1", "start --smp 1", "rpk redpanda start"])
 def test_redpandas_commands_name_the_recipe(command):
-    with pytest.raises(CheckError, match=r'"In place of Redpanda" in containers\.md'):
+    with pytest.raises(CheckError, match=r'"In place of Redpanda" in start/containers\.md'):
         docker("run", "--rm", "--network=none", IMAGE, *command.split())
 
 
 def test_apache_kafka_3_6_starts_on_a_directory_that_was_formatted_for_it(tmp_path):
-    (setting,) = blocks("containers", "Keeping the way back open", "yaml")
+    (setting,) = blocks("start/containers", "Keeping the way back open", "yaml")
     service = FILES["datahub"]["services"]["kafka"]
     service = {**service, "environment": service["environment"] | yaml.safe_load(setting)["environment"]}
     service["command"] = "/etc/confluent/docker/run"

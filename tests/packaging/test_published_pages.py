@@ -36,7 +36,7 @@ def test_a_build_without_a_tag_links_to_the_default_branch():
 
 def test_no_published_page_has_a_placeholder_or_denies_the_publication():
     for_clone = re.compile(r"git\+URL|clone address|not published on|(pipx|tool) install( --force)? '?\.")
-    pages = {str(each.relative_to(ROOT)): each.read_text() for each in (ROOT / "README.md", *ROOT.glob("docs/*.md"))}
+    pages = {str(each.relative_to(ROOT)): each.read_text() for each in (ROOT / "README.md", *ROOT.glob("docs/**/*.md"))}
     assert {path for path, text in pages.items() if for_clone.search(text)} == set(REPLACEMENTS)
     assert [path for path, text in pages.items() if for_clone.search(RELEASE.published_page(path, text))] == []
 

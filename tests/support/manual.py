@@ -6,10 +6,13 @@ import re
 
 from tests.support.launcher import ROOT
 
+PAGES = {page.relative_to(ROOT / "docs").with_suffix("").as_posix(): page for page in sorted(ROOT.glob("docs/**/*.md"))}
+"""The file of each page, by a name such as `run/backup`."""
+
 
 def section(page: str, title: str = "") -> str:
     """Without a title, it is the text before the first section."""
-    text = (ROOT / "docs" / f"{page}.md").read_text()
+    text = PAGES[page].read_text()
     return (text.split(f"\n## {title}\n")[1] if title else text).split("\n## ")[0]
 
 

@@ -101,8 +101,8 @@ def test_a_whole_name_selects_one_row():
 
 
 def test_publishing_averages_warmed_up_rows_and_names_those_where_kafka_is_faster(tmp_path):
-    for page in "docs/performance.md", results.PAGE:
-        (tmp_path / page).parent.mkdir(exist_ok=True)
+    for page in "docs/reference/performance.md", results.PAGE:
+        (tmp_path / page).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / page, tmp_path / page)
     conditions = Conditions("2026-01-01 00:00", "abc", 1, 0.4, "3.11", "4.4.0", 2, 0.1)
 
@@ -112,7 +112,7 @@ def test_publishing_averages_warmed_up_rows_and_names_those_where_kafka_is_faste
 
     results.publish({"fetch 1 MB": result(90, 10), "SCRAM login": result(20, 10)}, tmp_path)
     results.publish({"fetch 1 MB": result(1, 8), "fetch 16 KB": result(1, 50, is_stable=False)}, tmp_path)
-    page = " ".join((tmp_path / "docs/performance.md").read_text().split())
+    page = " ".join((tmp_path / "docs/reference/performance.md").read_text().split())
     assert "with Python 3.11, Barnabas takes 0.49 times the CPU time" in page and "(geometric mean of 2 kinds" in page
     assert "| SCRAM login | 2.00 |" in page
     assert "| fetch 16 KB |" not in (tmp_path / results.PAGE).read_text()

@@ -11,6 +11,7 @@ import pytest
 
 from commands.clusters import COMMANDS
 from commands.kafka.names import TOOL_NAMES as KAFKAS
+from tests.support.manual import PAGES
 
 ROOT = Path(__file__).resolve().parents[2]
 FOLDER = re.compile(r"^\| `(\w+)` \| .+\.\ \|$", re.MULTILINE)
@@ -112,24 +113,24 @@ def test_the_figures_of_the_readme_are_on_the_page_that_it_links_to() -> None:
     claims = [part for part in re.split(r"\n- |\n\n", readme) if FIGURE.search(part)]
     assert claims
     for claim in claims:
-        [page] = re.findall(r"\]\((docs/\w+\.md)", claim)
+        [page] = re.findall(r"\]\((docs/[\w/-]+\.md)", claim)
         assert set(FIGURE.findall(claim)) <= _figures((ROOT / page).read_text()), claim
 
 
 def test_the_index_links_to_every_page() -> None:
-    linked = set(re.findall(r"\]\(([\w-]+\.md)", (ROOT / "docs" / "README.md").read_text()))
-    assert {page.name for page in (ROOT / "docs").glob("*.md")} - linked == {"README.md"}
+    linked = set(re.findall(r"\]\(([\w/-]+)\.md", (ROOT / "docs" / "README.md").read_text()))
+    assert PAGES.keys() - linked == {"README"}
 
 
 def test_the_page_on_installing_names_extras_that_exist() -> None:
     extras = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]
-    named = set(re.findall(r"^\| `(\w+)` \|", (ROOT / "docs" / "install.md").read_text(), re.MULTILINE))
+    named = set(re.findall(r"^\| `(\w+)` \|", (ROOT / "docs/start/install.md").read_text(), re.MULTILINE))
     assert named
     assert named <= extras.keys()
 
 
 def test_the_page_of_commands_has_all_of_them() -> None:
-    text = (ROOT / "docs" / "commands.md").read_text()
+    text = (ROOT / "docs/develop/commands.md").read_text()
     assert [name for name in KAFKAS if not re.search(rf"`{name}[` ]", text)] == []
     assert [name for name in COMMANDS if not re.search(rf"(`|barnabas ){name}[` ]", text)] == []
 

@@ -110,8 +110,8 @@ def test_a_scenario_is_published_without_the_others(stored, tmp_path):
     readme = " ".join(headline.comparison(Results(), stored).text.split())
     assert "| many clients: CPU time | 40 % of a core | 80 % of a core | 0.50 |" in readme
     assert "930 mostly idle connections on 2,000 partitions" in readme
-    (tmp_path / "docs").mkdir()
     for section in page.sections(stored):
+        (tmp_path / section.page).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / section.page, tmp_path / section.page)
         assert section.text in section.applied(tmp_path)
 

@@ -30,6 +30,6 @@ def test_a_group_is_not_hidden_by_its_name():
 
 
 def test_the_manual_lists_each_internal_topic():
-    manual = (Path(__file__).parents[2] / "docs/nodes.md").read_text()
+    manual = (Path(__file__).parents[2] / "docs/internals/nodes.md").read_text()
     for name, topic in INTERNAL_TOPICS.items():
         assert f"| `{name}` | {topic.users} | `{topic.replication_key}`" in manual

@@ -3,10 +3,12 @@
 import ast
 import re
 
-from tests.support.launcher import ROOT
-from tests.support.manual import blocks, section
+import yaml
 
-PAGES = {page.stem: re.findall(r"^## (.+)", page.read_text(), re.M) for page in (ROOT / "docs").glob("*.md")}
+from tests.support.launcher import ROOT
+from tests.support.manual import PAGES, blocks, section
+
+TITLES = {name: re.findall(r"^## (.+)", page.read_text(), re.M) for name, page in PAGES.items()}
 
 
 def parse_files(pattern, *words):
@@ -26,8 +28,8 @@ def test_a_message_names_the_file_of_its_section():
             messages += [text for text in texts if re.search("(in|of|see) the manual", text)]
     assert messages
     for message in messages:
-        found = re.search(r"""(?:["']([^"']+)["'] in )?([\w-]+)\.md (?:of|in) the manual""", message)
-        assert found and found[1] in (None, *PAGES[found[2]]), message
+        found = re.search(r"""(?:["']([^"']+)["'] in )?([\w/-]+)\.md (?:of|in) the manual""", message)
+        assert found and found[1] in (None, *TITLES[found[2]]), message
 
 
 def read_call(node):
@@ -51,7 +53,7 @@ def test_each_test_finds_its_blocks():
         targets = {node.value: node.targets[0] for node in nodes if isinstance(node, ast.Assign)}
         calls += [(path, *call, targets.get(node)) for node in nodes if (call := read_call(node))]
     assert calls
-    assert [(path, title) for path, page, title, *_ in calls if title not in ("", *PAGES[page])] == []
+    assert [(path, title) for path, page, title, *_ in calls if title not in ("", *TITLES[page])] == []
     for path, page, title, language, target in calls:
         found = blocks(page, title, language) if language else section(page, title)
         assert found, (path, title)
@@ -72,5 +74,8 @@ CITED_BY_RELEASES = {
 
 def test_the_sections_that_messages_of_released_versions_name_stay():
     """Users of those versions read the newest site."""
-    kept = {page: [each for each in titles if each in PAGES[page]] for page, titles in CITED_BY_RELEASES.items()}
+    redirects = yaml.safe_load((ROOT / "docs/site/redirects.yml").read_text())
+    kept = {
+        page: [each for each in titles if each in TITLES[redirects[page]]] for page, titles in CITED_BY_RELEASES.items()
+    }
     assert kept == CITED_BY_RELEASES

@@ -132,5 +132,7 @@ def _describe_new_voter(snapshot: Snapshot, machines: Mapping[int, Machine], vot
         remedy += ". Repeat that for a third machine"
     if snapshot.finalized and not snapshot.finalized.get(KRAFT_VERSION):
         upgrade = suggest_command(snapshot, "cluster", "upgrade", f"{KRAFT_VERSION}=1")
-        remedy = f"let the voters change with `{upgrade}` (see setup-by-hand.md in the manual). Then {remedy}"
+        remedy = (
+            f"let the voters change with `{upgrade}` (see other-setups/setup-by-hand.md in the manual). Then {remedy}"
+        )
     return remedy

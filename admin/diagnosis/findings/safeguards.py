@@ -64,7 +64,7 @@ def _return_log_directory(case: Case) -> str:
 
 
 def _move_stray_log(case: Case) -> str:
-    recover = 'to get its records back, follow "Records of a stray log" in repair.md of the manual'
+    recover = 'to get its records back, follow "Records of a stray log" in fix/repair.md of the manual'
     return f"{recover}. If you need none of them, {_move_folder(case)}"
 
 
@@ -140,7 +140,7 @@ def _keep_one_history(case: Case) -> str:
     """A repair has met the difference, and no comparison has found the sides."""
     return (
         f"compare the replicas: `{case.command('cluster', 'scrub')}`. If doctor then names no sides, "
-        'choose the node whose records to keep ("Two histories of metadata" in repair.md of the manual). '
+        'choose the node whose records to keep ("Two histories of metadata" in fix/repair.md of the manual). '
         "Then stop all nodes, and run on each: barnabas keep-history NODE LOG_DIR"
     )
 

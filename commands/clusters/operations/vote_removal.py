@@ -65,7 +65,7 @@ class VoteRemoval:
             advice = describe_new_vote(successor, layout.hosts, is_generated=is_generated(self._client))
             text = (
                 f"WARN {text} It then tolerates no failure. To keep that tolerance, first {advice}. See 'Replacing a "
-                "machine' in operate.md of the manual."
+                "machine' in run/operate.md of the manual."
             )
         say(text)
 

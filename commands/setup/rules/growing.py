@@ -74,7 +74,7 @@ def choose_voters(cluster: Membership) -> list[Controller]:
         if missing:
             raise SetupError(
                 f"the quorum has a fixed list of voters. Run `{command('cluster', 'upgrade', 'kraft.version=1')}`, and "
-                "follow 'From one node to three' in setup-by-hand.md of the manual"
+                "follow 'From one node to three' in other-setups/setup-by-hand.md of the manual"
             )
         return []
     candidates = [

@@ -1,4 +1,4 @@
-# docs/kubernetes.md explains these values. values.schema.json rejects unknown ones.
+# docs/other-setups/kubernetes.md explains these values. values.schema.json rejects unknown ones.
 
 # single:    one node
 # combined:  brokers.replicas nodes; the first three are also the controllers
@@ -153,7 +153,7 @@ metrics:
     interval: 30s
     labels: {}
   prometheusRule:
-    # The alerts of docs/metrics.md. Needs the Prometheus Operator.
+    # The alerts of docs/run/metrics.md. Needs the Prometheus Operator.
     enabled: false
     labels: {}
 

@@ -1,1 +1,1 @@
-"""Recovery from crashes and power failures (docs/durability.md)."""
+"""Recovery from crashes and power failures (docs/run/durability.md)."""

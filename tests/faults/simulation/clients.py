@@ -195,7 +195,7 @@ class Client:
 
     def intact(self, records: Any) -> bytes:
         """Returns the fetched batches, up to the first in which a client would notice damage, or whose offset a
-        fault has changed: a broker serves that until it is scrubbed (docs/repair.md)."""
+        fault has changed: a broker serves that until it is scrubbed (docs/fix/repair.md)."""
         data = bytes(records or b"")
         batches = takewhile(
             lambda each: bytes(each.buffer[:HEADER_BYTES]) not in self.changed_headers, valid_batches(data)

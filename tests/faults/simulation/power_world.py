@@ -1,4 +1,4 @@
-"""Random crashes and power failures, also of all nodes with default settings, against the table of docs/durability.md.
+"""Random crashes and power failures, also of all nodes with default settings, against docs/run/durability.md.
 
 The checkers of `World` assume that no acknowledged record is ever lost, so these seeds have clients and checks of their
 own.

@@ -92,14 +92,16 @@ class RepairFaults(DamageFaults):
             batches = list(valid_batches(changed))
             for batch in (each for each in batches if 0 <= at - each.position < 8):
                 if _are_in_order(batches, log, segment):
-                    return "nothing"  # It has moved within a gap of compaction, which docs/repair.md names as a limit.
+                    return (
+                        "nothing"  # It has moved within a gap of compaction, which docs/fix/repair.md names as a limit.
+                    )
                 self._world.changed_headers.add(bytes(batch.buffer[:HEADER_BYTES]))
             disk.tamper(path, changed)
         return f"{kind} in {path} at {at}"
 
     @staticmethod
     def _read_manifest(disk, log):
-        """A segment is listed with the first checkpoint after its sync, as docs/repair.md says."""
+        """A segment is listed with the first checkpoint after its sync, as docs/fix/repair.md says."""
         return read_manifest(disk, log.log_dir)[1].get(log.topic_partition, LogManifest())
 
     async def _damage_voter(self, damage=None):

@@ -113,7 +113,7 @@ def test_the_json_schema_has_the_keys_of_the_parser_and_accepts_the_examples():
     assert keys["schema"] == {*declarations.DEFINITION_KEYS, "subject"}
     assert (keys["user"], keys["acl"]) == (set(declarations.USER_KEYS), set(declarations.ACL_KEYS))
     files = [ROOT / "ops/compose/cluster.yaml", ROOT / "examples/queue_worker/cluster.yaml"]
-    of_manual = (ROOT / "docs/apply.md").read_text().split("```yaml")[1].split("```")[0]
+    of_manual = (ROOT / "docs/develop/apply.md").read_text().split("```yaml")[1].split("```")[0]
     for text in (of_manual, *(each.read_text() for each in files)):
         jsonschema.validate(yaml.safe_load(text), schema)
     assert not jsonschema.Draft7Validator(schema).is_valid({"topics": {"a": {"partition": 1}}})

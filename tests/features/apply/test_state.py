@@ -58,7 +58,7 @@ def test_a_restart_undoes_no_deletion_and_everybody_sees_that(node, file, tmp_pa
     monkeypatch.setenv("SHOP_PASSWORD", "secret")
     (tmp_path / "schemas").mkdir()
     (tmp_path / "schemas/order.avsc").write_text('"int"')
-    (text,) = blocks("apply", "", "yaml")
+    (text,) = blocks("develop/apply", "", "yaml")
     file.write_text(text)
     target = Target(node.start().bootstrap, tmp_path, node.registry_url)
     check_state("applied", [])

@@ -10,6 +10,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from tests.support.librdkafka import producer
+from tests.support.manual import PAGES
 from tests.support.node import ROOT, NodeWithFile
 from tests.support.ports import free_ports
 from tests.support.waiting import DEADLINE_S, wait_until
@@ -18,8 +19,8 @@ CLUSTER_ID = "3Ctm6m4nRDyB6RY0SkyzLQ"
 ADDRESS = re.compile(r"(?:host\d\.example|localhost|127\.0\.0\.1):\d+")
 INTERNAL_TOPICS = ("__consumer_offsets", "__transaction_state", "__share_group_state")
 BLOCKS = {
-    f"{page.stem}-{number}": block
-    for page in sorted((ROOT / "docs").glob("*.md"))
+    f"{name}-{number}": block
+    for name, page in PAGES.items()
     for number, block in enumerate(re.findall(r"^```properties\n(.*?)^```", page.read_text(), re.M | re.S), 1)
 }
 NODE_FILES = {name: block for name, block in BLOCKS.items() if re.search(r"^process\.roles=", block, re.M)}

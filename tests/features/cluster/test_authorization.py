@@ -103,7 +103,7 @@ def test_any_broker_can_create_the_offsets_topic(cluster: Cluster, directory: Pa
 
 
 def test_a_broker_needs_no_more_acls_than_a_kafka_broker(cluster: Cluster, directory: Path) -> None:
-    """With the ACLs of docs/security.md it leads, follows, coordinates a group and creates the offsets topic."""
+    """With the ACLs of docs/run/security.md it leads, follows, coordinates a group and creates the offsets topic."""
     as_admin = f"--bootstrap-server {cluster.nodes[2].bootstrap} --command-config {directory}/admin.properties"
     for acl_flags in ("--cluster --operation ClusterAction --operation Create", "--topic * --operation Describe"):
         added = command(f"kafka-acls --add --allow-principal User:broker {acl_flags} {as_admin}")

@@ -1,4 +1,4 @@
-"""An open cluster is secured by the rolling restarts of docs/security-by-hand.md, and no client fails."""
+"""An open cluster is secured by the rolling restarts of docs/other-setups/security-by-hand.md, and no client fails."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ SECURED = {"CLIENTS": "SASL_SSL", "BROKERS": "SSL", "CONTROLLERS": "SSL"}
 
 
 class Change:
-    """The steps of docs/security-by-hand.md, node by node."""
+    """The steps of docs/other-setups/security-by-hand.md, node by node."""
 
     def __init__(self, cluster: Cluster, admin: AdminClient) -> None:
         self.cluster = cluster

@@ -30,7 +30,9 @@ def site(tmp_path):
 
 
 def test_the_files_are_found():
-    assert {"setup-by-hand-1", "setup-by-hand-2", "setup-by-hand-3"} <= set(NODE_FILES)
+    assert {"other-setups/setup-by-hand-1", "other-setups/setup-by-hand-2", "other-setups/setup-by-hand-3"} <= set(
+        NODE_FILES
+    )
 
 
 @pytest.mark.parametrize("name", NODE_FILES)
@@ -47,19 +49,19 @@ def test_records_groups_transactions_and_queues_work(site, name):
 
 
 def test_from_one_node_to_three(site):
-    first = site.start(NODE_FILES["setup-by-hand-1"])
+    first = site.start(NODE_FILES["other-setups/setup-by-hand-1"])
     site.use_all_features("before")
     assert first.log_text().count("was created with replication factor 1") == 2
     first.stop()
     first.log_file.unlink()
 
-    text = dedent(*blocks("setup-by-hand", "From one node to three", "properties"))
+    text = dedent(*blocks("other-setups/setup-by-hand", "From one node to three", "properties"))
     first = site.start(text)
     for node_id in (2, 3):
         site.start(text, node_id, "--no-initial-controllers")
     assert [finding.split()[0] for finding in site.findings()] == list(INTERNAL_TOPICS)
 
-    for command in "".join(blocks("setup-by-hand", "Giving all topics three replicas", "sh")).splitlines():
+    for command in "".join(blocks("other-setups/setup-by-hand", "Giving all topics three replicas", "sh")).splitlines():
         site.run(*shlex.split(command)[1:])
     assert site.findings() == []
     topics = cluster_of(admin(site.bootstrap)).topics
@@ -80,7 +82,7 @@ def test_from_one_node_to_three(site):
     ],
 )
 def test_commands_say_why_they_wait_for_an_internal_topic(site, key, arguments):
-    site.start(f"{NODE_FILES['setup-by-hand-1']}{key}=2\n")
+    site.start(f"{NODE_FILES['other-setups/setup-by-hand-1']}{key}=2\n")
     site.run("produce", "orders", "one")
     errors = site.directory / "stderr"
     with errors.open("w") as file:

@@ -1,4 +1,4 @@
-"""Runs the recipes of operate.md and setup-by-hand.md on the cluster of the latter, also with another node down.
+"""Runs the recipes of run/operate.md and other-setups/setup-by-hand.md on the latter's cluster, also with a node down.
 
 Addresses are replaced, questions are answered with --yes, waits are shortened, and the service is the test's own start
 and stop.
@@ -24,9 +24,9 @@ pytestmark = pytest.mark.extended
 
 SECTIONS = {
     text.partition("\n")[0]: re.findall(r"^ *```sh\n(.*?)^ *```", text, re.M | re.S)
-    for page in ("operate", "setup-by-hand")
+    for page in ("run/operate", "other-setups/setup-by-hand")
     for text in (ROOT / f"docs/{page}.md").read_text().split("\n## ")
-} | {"Nodes set up by hand": blocks("upgrade-other-setups", "Nodes set up by hand", "sh")}
+} | {"Nodes set up by hand": blocks("other-setups/upgrade", "Nodes set up by hand", "sh")}
 RECIPES = {
     # The node that is down in the second run, and whether the recipe must then refuse.
     "Giving all topics three replicas": (3, True),
@@ -54,15 +54,15 @@ AFTER_INIT = (
 """The tests in tests/features/setup run these."""
 ASKS = ("add-controller", "rebalance", "decommission", "unregister", "delete", "trim", "upgrade")
 COMBINED = (
-    NODE_FILES["setup-by-hand-2"]
+    NODE_FILES["other-setups/setup-by-hand-2"]
     + "broker.session.timeout.ms=4000\n"
     + "".join(
         f"{topic}.num.partitions=3\n"
         for topic in ("offsets.topic", "transaction.state.log", "share.coordinator.state.topic")
     )
 )
-BROKER = dedent(*blocks("setup-by-hand", "Adding a broker", "properties")) + COMBINED.removeprefix(
-    NODE_FILES["setup-by-hand-2"]
+BROKER = dedent(*blocks("other-setups/setup-by-hand", "Adding a broker", "properties")) + COMBINED.removeprefix(
+    NODE_FILES["other-setups/setup-by-hand-2"]
 )
 
 
@@ -171,7 +171,7 @@ def test_the_recipes_that_start_a_node_alone(tmp_path, section):
         [(_, words)] = commands_of(section)
         port = site.bootstrap.rpartition(":")[2]
         words = [re.sub(r"(0\.0\.0\.0|my-host\.example):9092", site.bootstrap, word) for word in words]
-        text = re.sub(r"log\.dirs=.*", "log.dirs=data\nmetrics.port=-1", NODE_FILES["setup-by-hand-1"])
+        text = re.sub(r"log\.dirs=.*", "log.dirs=data\nmetrics.port=-1", NODE_FILES["other-setups/setup-by-hand-1"])
         (tmp_path / "server.properties").write_text(site.localize(text))
         quiet = {f"KAFKA_{key}_PORT": "-1" for key in ("METRICS", "CONSOLE", "GATEWAY_REGISTRY", "GATEWAY_REST")}
         environment = {**os.environ, **quiet, "PYTHONPATH": str(ROOT)}

@@ -1,4 +1,4 @@
-"""Follows docs/recovery-other-setups.md on three nodes. A folder stands in for the bucket, and the test for systemd."""
+"""Follows docs/other-setups/recovery.md on three nodes. A folder stands in for the bucket, and the test for systemd."""
 
 import json
 import os
@@ -38,11 +38,11 @@ def wait_for_backup(site):
 
 
 def test_three_nodes_are_restored(tmp_path):
-    _, list_voters, restore_first, restore_other, _ = blocks("recovery-other-setups", "Restoring a cluster", "sh")
+    _, list_voters, restore_first, restore_other, _ = blocks("other-setups/recovery", "Restoring a cluster", "sh")
     store = tmp_path / "store"
     store.mkdir()
     url = store.as_uri()
-    text = f"{NODE_FILES['setup-by-hand-2']}barnabas.backup.url={url}\nbarnabas.backup.interval.ms=1000\n"
+    text = f"{NODE_FILES['other-setups/setup-by-hand-2']}barnabas.backup.url={url}\nbarnabas.backup.interval.ms=1000\n"
     with ExitStack() as stack:
         site = Site(tmp_path, stack)
         nodes = {1: site.start(text, formatting="--standalone")}

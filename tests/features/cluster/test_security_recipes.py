@@ -19,9 +19,9 @@ from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.long
 
-SERVER, ADMIN, ALICE = map(properties, blocks("setup-by-hand", "One secured node", "properties"))
-CERTIFICATES, CREATE_USER, USE = blocks("setup-by-hand", "One secured node", "sh")
-(PRODUCER,) = blocks("setup-by-hand", "One secured node", "python")
+SERVER, ADMIN, ALICE = map(properties, blocks("other-setups/setup-by-hand", "One secured node", "properties"))
+CERTIFICATES, CREATE_USER, USE = blocks("other-setups/setup-by-hand", "One secured node", "sh")
+(PRODUCER,) = blocks("other-setups/setup-by-hand", "One secured node", "python")
 NODES = (1, 2, 3)
 
 
@@ -61,7 +61,7 @@ class Reader:
         wait_until(lambda: "Kafka Server started" in self.nodes[node_id].log_since_start(), f"node {node_id} runs")
 
     def start_three(self, values):
-        recipe = blocks("setup-by-hand", "Several nodes", "sh")
+        recipe = blocks("other-setups/setup-by-hand", "Several nodes", "sh")
         _, first, others, check = (each.splitlines()[0].replace("CLUSTER_ID", CLUSTER_ID) for each in recipe)
         for node_id in NODES:
             self.write_node(node_id, values)
@@ -101,8 +101,8 @@ def start_secured_node(reader):
 def test_one_node_with_acls_and_quotas(reader):
     start_secured_node(reader)
     assert "delivered" in reader.type(f"python - <<'END'\n{PRODUCER}END")
-    assert "User:billing" in reader.administer(*blocks("security", "ACLs", "sh"))
-    assert "reports" in reader.administer(*blocks("security", "Quotas", "sh"))
+    assert "User:billing" in reader.administer(*blocks("run/security", "ACLs", "sh"))
+    assert "reports" in reader.administer(*blocks("run/security", "Quotas", "sh"))
     assert "Nothing is wrong" in reader.administer("barnabas doctor --table")
 
 
@@ -125,18 +125,20 @@ def test_apache_kafka_starts_on_the_same_file_and_data(reader):
 
 
 def test_tls_alone(reader):
-    script = blocks("security-by-hand", "TLS", "sh")[0]
+    script = blocks("other-setups/security-by-hand", "TLS", "sh")[0]
     assert '"first"' in reader.type(f"trap 'kill $!; wait' EXIT\n{script}")
 
 
 def start_secured_cluster(reader):
     """Returns the settings of its first node."""
-    reader.type(blocks("setup-by-hand", "Several secured nodes", "sh")[0])
-    (servers,) = re.findall(r"`(bootstrap\.servers=.*?)`", section("setup-by-hand", "Several secured nodes"))
+    reader.type(blocks("other-setups/setup-by-hand", "Several secured nodes", "sh")[0])
+    (servers,) = re.findall(
+        r"`(bootstrap\.servers=.*?)`", section("other-setups/setup-by-hand", "Several secured nodes")
+    )
     reader.write("admin", ADMIN | properties(servers))
     reader.write("alice", ALICE | on_two_hosts(9092))
     shared = {key: value for key, value in SERVER.items() if not key.startswith(("offsets.", "transaction."))}
-    values = shared | properties(*blocks("setup-by-hand", "Several secured nodes", "properties"))
+    values = shared | properties(*blocks("other-setups/setup-by-hand", "Several secured nodes", "properties"))
     reader.start_three(values)
     reader.type(CREATE_USER + USE)
     return values
@@ -145,7 +147,7 @@ def start_secured_cluster(reader):
 def test_a_dead_node_is_replaced_without_a_restart_of_the_others(reader):
     values = start_secured_cluster(reader)
     reader.nodes[3].kill()
-    reader.type(*blocks("setup-by-hand", "A certificate for a new node", "sh"))
+    reader.type(*blocks("other-setups/setup-by-hand", "A certificate for a new node", "sh"))
     reader.write_node(4, values)
     reader.type(f"barnabas format -t {CLUSTER_ID} -c server4.properties --no-initial-controllers")
     reader.start(4)
@@ -197,24 +199,26 @@ def test_an_open_cluster_is_secured_and_survives_the_loss_of_any_node(reader):
             reader.write_node(node_id, values)
             reader.start(node_id)
 
-    values = properties(*blocks("setup-by-hand", "Several nodes", "properties")) | {"gateway.registry.port": 8081}
+    values = properties(*blocks("other-setups/setup-by-hand", "Several nodes", "properties")) | {
+        "gateway.registry.port": 8081
+    }
     reader.write("admin", on_two_hosts(9092))
     reader.start_three(values)
-    reader.type(blocks("setup-by-hand", "Several secured nodes", "sh")[0])
+    reader.type(blocks("other-setups/setup-by-hand", "Several secured nodes", "sh")[0])
     keys = list(SERVER)
     for key in keys[keys.index("ssl.keystore.type") : keys.index("authorizer.class.name") + 1]:
         values[key.replace("name.controller", "name.controllers")] = SERVER[key]
     reader.write("rest", {"client.security.protocol": "PLAINTEXT"})
     values |= {"gateway.rest.port": 8082, "gateway.rest.config": reader.site.directory / "rest.properties"}
-    for block in blocks("security-by-hand", "Securing an open cluster", "properties"):
+    for block in blocks("other-setups/security-by-hand", "Securing an open cluster", "properties"):
         restart_all(values := values | properties(block))
         assert sorted(json.loads(reader.type("curl -sS http://host1.example:8082/brokers"))["brokers"]) == [*NODES]
     del values["gateway.rest.config"]
     reader.write("admin", ADMIN | on_two_hosts(19092))
     reader.write("alice", ALICE | on_two_hosts(9192))
     reader.type(CREATE_USER + USE)
-    reader.administer(*blocks("security-by-hand", "Securing an open cluster", "sh"))
-    reader.write("registry", properties(*blocks("gateway", "Security", "properties")))
+    reader.administer(*blocks("other-setups/security-by-hand", "Securing an open cluster", "sh"))
+    reader.write("registry", properties(*blocks("run/gateway", "Security", "properties")))
     values["gateway.registry.config"] = reader.site.directory / "registry.properties"
     for key in ("listeners", "listener.security.protocol.map", "controller.listener.names"):
         values[key] = ",".join(each for each in values[key].split(",") if not re.match(r"PLAINTEXT|CONTROLLER\b", each))

@@ -397,7 +397,7 @@ def test_a_thousand_partitions_behind_nginx_as_the_manual_configures_it(browser,
     program = shutil.which("nginx") or shutil.which("nginx", path="/usr/sbin")
     needs_tool(program is not None, "nginx: apt install nginx-light")
     (port,) = free_ports(1)
-    location = (ROOT / "docs/console.md").read_text().split("```nginx")[1].partition("```")[0]
+    location = (ROOT / "docs/develop/console.md").read_text().split("```nginx")[1].partition("```")[0]
     location = location.replace("http://127.0.0.1:8080", under_base_path.removesuffix("/kafka"))
     paths = "".join(f"{each}_temp_path {each};" for each in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
     (tmp_path / "nginx.conf").write_text(

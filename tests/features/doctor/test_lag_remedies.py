@@ -1,4 +1,4 @@
-"""The commands of docs/lag.md and of its findings end the problem of a stopped group, for the watcher too."""
+"""The commands of docs/fix/lag.md and of its findings end the problem of a stopped group, for the watcher too."""
 
 import shlex
 

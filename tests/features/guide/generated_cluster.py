@@ -19,7 +19,7 @@ def generated_cluster(folder):
         second.join(2, first)
         third.join(3, first)
         first.run("cluster", "grow")
-        Shell(folder, {}, BARNABAS_DIR=str(first.folder)).run(blocks("clients", "With a password", "sh")[0])
+        Shell(folder, {}, BARNABAS_DIR=str(first.folder)).run(blocks("develop/clients", "With a password", "sh")[0])
         yield first, second, third
 
 

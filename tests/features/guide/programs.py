@@ -1,4 +1,4 @@
-"""Saves and builds the programs of docs/clients.md."""
+"""Saves and builds the programs of docs/develop/clients.md."""
 
 import re
 import shutil
@@ -20,11 +20,11 @@ RECEIVED = "received one book"
 
 def install(shell, title):
     """Returns the section's two commands: without a password, and with one."""
-    text = section("clients", title)
+    text = section("develop/clients", title)
     shell.save_files(text)
     if title in GO:
         needs_tool(shutil.which("go") is not None, "go")
-        shell.save_files(section("clients", "Go"))
+        shell.save_files(section("develop/clients", "Go"))
         # In place of `go mod tidy`, which would choose the newest versions.
         shutil.copytree(Path(__file__).parent / "go", shell.folder, dirs_exist_ok=True)
         shell.environment["GOFLAGS"] = " ".join(f"'{flag}'" for flag in GO_FLAGS)
@@ -37,7 +37,9 @@ def install(shell, title):
         (shell.folder / "libs").mkdir()
         for jar in _jars(re.search(r"Add `(\S+)`", text)[1]):
             (shell.folder / "libs" / jar.name).symlink_to(jar)
-    *build, without_password, with_password = blocks("clients", "Go" if title in GO else title, "sh")[0].splitlines()
+    *build, without_password, with_password = blocks("develop/clients", "Go" if title in GO else title, "sh")[
+        0
+    ].splitlines()
     shell.run("\n".join(build), deadline_s=BUILD_DEADLINE_S)
     return without_password, with_password
 
@@ -45,7 +47,7 @@ def install(shell, title):
 def quoted_errors(symptom, title):
     """Returns the error texts of a library in a section of the troubleshooting page."""
     names = {"confluent-kafka": "librdkafka", "Spring Boot": "Java"}.get(title, title) + "|all Go" * (title in GO)
-    rows = re.findall(rf"^\|[^|\n]*(?:{names})[^|\n]*\|(.*)", section("troubleshooting", symptom), re.M)
+    rows = re.findall(rf"^\|[^|\n]*(?:{names})[^|\n]*\|(.*)", section("fix/troubleshooting", symptom), re.M)
     return re.findall("`(.+?)`", "".join(rows))
 
 

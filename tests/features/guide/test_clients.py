@@ -1,4 +1,4 @@
-"""Runs the programs of docs/clients.md, and provokes the errors that docs/troubleshooting.md quotes."""
+"""Runs the programs of docs/develop/clients.md, and provokes the errors that docs/fix/troubleshooting.md quotes."""
 
 import pytest
 
@@ -18,7 +18,7 @@ def open_shell(node, tmp_path, unique):
         {"localhost:9092": node.bootstrap, "shop.": f"{unique('shop')}."},
         BARNABAS_BOOTSTRAP_SERVER=node.bootstrap,
     )
-    shell.run(blocks("clients", "Without a password", "sh")[0])
+    shell.run(blocks("develop/clients", "Without a password", "sh")[0])
     return shell
 
 

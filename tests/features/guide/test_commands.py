@@ -1,4 +1,4 @@
-"""The recipes of docs/commands.md and docs/troubleshooting.md."""
+"""The recipes of docs/develop/commands.md and docs/fix/troubleshooting.md."""
 
 import json
 import re
@@ -59,7 +59,7 @@ def test_each_dead_letter_is_replayed_once(shell):
     shell.run("barnabas topic create orders; barnabas topic create orders-dlt -p 3")
     for value in ("first", "second"):
         shell.run(f"barnabas produce orders-dlt -p 2 -k alice {value} -H cause=bug")
-        shell.run(blocks("commands", "Replaying a dead letter topic", "sh")[0])
+        shell.run(blocks("develop/commands", "Replaying a dead letter topic", "sh")[0])
     replayed = shell.run(r"barnabas consume orders -e -f '%k %v %h\n'").stdout
     assert replayed == "alice first cause=bug\nalice second cause=bug\n"
 
@@ -75,7 +75,7 @@ def test_replay_skips_aborted_letters_and_can_partition_like_librdkafka(shell):
         producer.produce(topic, value, "alice")
         producer.flush()
         (producer.abort_transaction if value == "aborted" else producer.commit_transaction)()
-    recipe = blocks("commands", "Replaying a dead letter topic", "sh")[0]
+    recipe = blocks("develop/commands", "Replaying a dead letter topic", "sh")[0]
     shell.run(recipe.replace("-p any", "-p any -X partitioner=consistent_random"))
     assert shell.run(r"barnabas consume orders -e -f '%p %v\n'").stdout == "2 original\n2 letter\n"
 
@@ -86,10 +86,10 @@ def test_replay_skips_aborted_letters_and_can_partition_like_librdkafka(shell):
 )
 def test_the_commands_for_troubleshooting(shell):
     shell.run("barnabas produce orders one; barnabas consume orders -g readers -e")
-    page = (ROOT / "docs/troubleshooting.md").read_text()
+    page = (ROOT / "docs/fix/troubleshooting.md").read_text()
     lines = "".join(re.findall(r"^```sh\n(.*?)^```", page, re.M | re.S)).splitlines()
     # Of the table's commands, `top` needs a terminal, and those with a word in capitals need an argument.
-    lines += re.findall(r"`(barnabas (?!top`)[^`A-Z]+)`", section("troubleshooting", "The tools"))
+    lines += re.findall(r"`(barnabas (?!top`)[^`A-Z]+)`", section("fix/troubleshooting", "The tools"))
     assert len(set(lines)) > 20
     for line in dict.fromkeys(lines):
         shell.run(line.replace("group seek", "group seek -y"))
@@ -101,5 +101,5 @@ def test_old_records_get_a_warning_and_replayed_ones_a_new_time(shell):
     produce = """echo '{"value": "old", "timestamp": 1000}' | barnabas produce -f json"""
     assert "older than the retention.ms" in shell.run(f"{produce} weekly").stderr
     assert shell.run(f"{produce} orders-dlt").stderr == ""
-    shell.run(blocks("commands", "Replaying a dead letter topic", "sh")[0])
+    shell.run(blocks("develop/commands", "Replaying a dead letter topic", "sh")[0])
     assert int(shell.run("barnabas consume orders -e -f %T").stdout) > 1000

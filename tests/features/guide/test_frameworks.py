@@ -1,4 +1,4 @@
-"""Each framework of docs/client-frameworks.md starts once on three nodes from `init`, with only the manual's lines."""
+"""Each framework of docs/develop/client-frameworks.md starts on three nodes from `init`, with that page's lines."""
 
 import json
 import re
@@ -60,11 +60,11 @@ def check_replicas(first):
 
 def prepare(shell, title):
     """Follows a section up to its last command, which it returns."""
-    text = section("client-frameworks", title)
+    text = section("develop/client-frameworks", title)
     shell.save_files(text)
     if packages := re.search("`pip install (.+?)`", text):
         shell.environment["PATH"] = f"{install_packages(shlex.split(packages[1]))}:{shell.environment['PATH']}"
-    *steps, start = "".join(blocks("client-frameworks", title, "sh")).splitlines()
+    *steps, start = "".join(blocks("develop/client-frameworks", title, "sh")).splitlines()
     shell.run("\n".join(steps))
     return start
 
@@ -113,7 +113,7 @@ def test_mirror_maker(first, shell, check_replicas):
         Commands(old.bootstrap).text(f"produce orders {' '.join(ORDERS)}")
         Commands(old.bootstrap).text(f"consume orders -g billing -n {len(ORDERS)}")
         shell.replacements = {"managed.example:9092": old.bootstrap, "host1.example:9092": f"127.0.0.1:{first.port}"}
-        settings = textwrap.dedent(blocks("migrate", "From a managed cluster", "properties")[0])
+        settings = textwrap.dedent(blocks("start/migrate", "From a managed cluster", "properties")[0])
         (shell.folder / "mirror.properties").write_text(shell.adapt(settings))
 
         def count_consumed():
@@ -128,7 +128,7 @@ def test_mirror_maker(first, shell, check_replicas):
 
 
 def test_flink(shell, check_replicas):
-    assert all(version in section("client-frameworks", "Flink") for version in FLINK_2_2)
+    assert all(version in section("develop/client-frameworks", "Flink") for version in FLINK_2_2)
     (shell.folder / "libs").symlink_to(jars(FLINK_2_2))
     shell.environment["JDK_JAVA_OPTIONS"] += f" -Xmx512m '-Djava.io.tmpdir={shell.folder}'"
     with shell.running(prepare(shell, "Flink")) as wait_for:
@@ -156,7 +156,7 @@ def test_faststream(shell, check_replicas, library):
     shell.replacements = {"shop.receipts": topic}
     start = prepare(shell, "FastStream")
     [connection] = [
-        each for each in blocks("client-frameworks", "FastStream", "python") if f"faststream.{library} " in each
+        each for each in blocks("develop/client-frameworks", "FastStream", "python") if f"faststream.{library} " in each
     ]
     (shell.folder / "connection.py").write_text(connection)
     with shell.running(start) as wait_for:

@@ -23,7 +23,7 @@ def host(tmp_path_factory):
     shell = Shell(folder, {}, BARNABAS_DIR=str(folder / "node"))
     try:
         shell.run(f"barnabas init 127.0.0.1 --dir node --port {free_range(6)[0]}")
-        shell.run(blocks("clients", "With a password", "sh")[0])
+        shell.run(blocks("develop/clients", "With a password", "sh")[0])
         shell.run("barnabas client other; barnabas client guest")
         yield shell
     finally:
@@ -106,7 +106,7 @@ def test_commands_and_applications_find_the_registry(shell):
 
 def test_profiles(shell):
     shell.environment |= {"BARNABAS_PROFILE": "", "BARNABAS_DIR": ""}
-    done = shell.run(blocks("commands", "Choosing the cluster", "sh")[0])
+    done = shell.run(blocks("develop/commands", "Choosing the cluster", "sh")[0])
     assert '"topic": "shop.orders"' in done.stdout
     assert json.loads((shell.folder / "shop/go.json").read_text())["password"] not in done.stdout + done.stderr
     shell.run("barnabas profile create app --command-config shop/java.properties")

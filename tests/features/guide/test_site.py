@@ -8,6 +8,7 @@ from collections import Counter
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from shutil import copytree
+from urllib.parse import urljoin
 
 import pytest
 from markdown_it import MarkdownIt
@@ -17,15 +18,16 @@ from docs.site.hooks import OUTSIDE_PAGES
 from hatch_build import REPOSITORY_VARIABLE
 from tests.features.console.browser import chromium, tab
 from tests.support.launcher import ROOT
+from tests.support.manual import PAGES
 
 pytestmark = [pytest.mark.extended, pytest.mark.xdist_group("site")]
 
 MESSAGES = {
-    "orders-0 has different records at offset 1: one on brokers 1 and 2, another on broker 3": "repair",
-    "not stopped cleanly: Start the node again before you reboot the machine": "durability",
-    "NOT_ENOUGH_REPLICAS": "troubleshooting",
-    "payments has transactions, so this output can contain aborted records": "records",
-    "group-too-slow": "lag",
+    "orders-0 has different records at offset 1: one on brokers 1 and 2, another on broker 3": "fix/repair",
+    "not stopped cleanly: Start the node again before you reboot the machine": "run/durability",
+    "NOT_ENOUGH_REPLICAS": "fix/troubleshooting",
+    "payments has transactions, so this output can contain aborted records": "develop/records",
+    "group-too-slow": "fix/lag",
 }
 
 
@@ -48,7 +50,7 @@ def count_blocks(html):
 
 def test_each_page_has_the_blocks_that_github_shows(site):
     github = MarkdownIt().enable("table")
-    pages = {each: each.name.replace("README", "index") for each in ROOT.glob("docs/*.md")}
+    pages = {page: name.replace("README", "index") for name, page in PAGES.items()}
     pages |= {ROOT / source: name for source, name in OUTSIDE_PAGES.items()}
     articles = {
         source: re.search("<article.*</article>", (site / name).with_suffix(".html").read_text(), re.S)[0]
@@ -58,32 +60,44 @@ def test_each_page_has_the_blocks_that_github_shows(site):
     assert {name: count_blocks(each) for name, each in articles.items()} == expected
 
 
-def test_the_search_has_the_page_of_a_message_among_its_first_three(site):
+@pytest.fixture(scope="module")
+def page(site):
     handler = partial(SimpleHTTPRequestHandler, directory=site)
     with ThreadingHTTPServer(("127.0.0.1", 0), handler) as server, chromium() as browser:
         threading.Thread(target=server.serve_forever).start()
         try:
             with tab(browser, address := f"http://127.0.0.1:{server.server_port}") as page:
                 page.goto(address)
-                search, results = page.get_by_role("textbox", name="Search"), page.locator(".md-search-result__item")
-                found = {}
-                for message in MESSAGES:
-                    search.fill("")
-                    search.press("End")
-                    expect(results).to_have_count(0)
-                    search.fill(message)
-                    search.press("End")
-                    expect(results.first).to_be_visible()
-                    links = (each.locator("a").first.get_attribute("href") for each in results.all()[:3])
-                    found[message] = [re.search(r"([\w-]+)\.html", each)[1] for each in links]
+                yield page
         finally:
             server.shutdown()
+
+
+def test_a_former_address_leads_to_its_section(page):
+    page.goto(urljoin(page.url, "/repair.html#records-of-a-stray-log"))
+    expect(page).to_have_url(re.compile("/fix/repair.html#records-of-a-stray-log$"))
+    expect(page.get_by_role("heading", name="Records of a stray log")).to_be_in_viewport()
+
+
+def test_the_search_has_the_page_of_a_message_among_its_first_three(page):
+    search, results = page.get_by_role("textbox", name="Search"), page.locator(".md-search-result__item")
+    found = {}
+    for message in MESSAGES:
+        search.fill("")
+        search.press("End")
+        expect(results).to_have_count(0)
+        search.fill(message)
+        search.press("End")
+        expect(results.first).to_be_visible()
+        links = (each.locator("a").first.get_attribute("href") for each in results.all()[:3])
+        found[message] = [re.search(r"(([a-z-]+/)?[\w-]+)\.html", each)[1] for each in links]
     assert {message: pages for message, pages in found.items() if MESSAGES[message] not in pages} == {}
 
 
 def test_the_address_of_the_repository_switches_commands_and_links(tmp_path, monkeypatch):
     monkeypatch.setenv(REPOSITORY_VARIABLE, "https://git.example/owner/barnabas")
     copytree(ROOT / "docs/site", tmp_path / "docs/site")
+    (tmp_path / "docs/site/redirects.yml").write_text("{}")
     for name in (*OUTSIDE_PAGES, "LICENSE"):
         (tmp_path / name).write_text("# Title\n")
     (tmp_path / "README.md").write_text(
@@ -100,6 +114,7 @@ def test_the_address_of_the_repository_switches_commands_and_links(tmp_path, mon
 def test_each_kind_of_dead_link_fails_the_build(tmp_path):
     dead = "gone.md", "../README.md#no-such-section", "../ops/gone.sh"
     copytree(ROOT / "docs/site", tmp_path / "docs/site")
+    (tmp_path / "docs/site/redirects.yml").write_text("former: gone")
     for name in OUTSIDE_PAGES:
         (tmp_path / name).write_text("# Title\n")
     links = "".join(f"[page](../{each})\n" for each in OUTSIDE_PAGES)
@@ -107,4 +122,4 @@ def test_each_kind_of_dead_link_fails_the_build(tmp_path):
         " ".join(f"[dead]({each})" for each in dead) + f"\n\n## Section\n\n{links}"
     )
     built = build(tmp_path, tmp_path / "site")
-    assert built.returncode and "Aborted with 3 warnings" in built.stdout + built.stderr, built.stderr
+    assert built.returncode and "Aborted with 4 warnings" in built.stdout + built.stderr, built.stderr

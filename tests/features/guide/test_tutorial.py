@@ -1,4 +1,4 @@
-"""Follows docs/tutorial.md from its second step on. tests/packaging covers the installation."""
+"""Follows docs/start/tutorial.md from its second step on. tests/packaging covers the installation."""
 
 import re
 from urllib.request import urlopen
@@ -11,7 +11,7 @@ pytestmark = pytest.mark.extended
 
 
 def test_the_tutorial(shell):
-    page = (ROOT / "docs/tutorial.md").read_text()
+    page = (ROOT / "docs/start/tutorial.md").read_text()
     shell.save_files(page)
     results = {}
     for line, shown in re.findall(r"^\$ (.*)\n((?:[^$`].*\n)*)", page, re.M):

@@ -70,7 +70,7 @@ def test_the_recipe_copies_the_records_into_the_cluster(tmp_path):
             block = f"export BARNABAS_BOOTSTRAP_SERVER={cluster.bootstrap}\n{block}"
             subprocess.run(["bash", "-eo", "pipefail", "-c", block], cwd=ROOT, check=True, timeout=120)
 
-        create, replace, copy = blocks("repair", "Records of a stray log", "sh")
+        create, replace, copy = blocks("fix/repair", "Records of a stray log", "sh")
         run(create)
         assert rescue.stop() == 0
         run(replace)

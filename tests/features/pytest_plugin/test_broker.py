@@ -105,7 +105,7 @@ def test_members_share_a_topic_and_go_on_after_a_reset(broker: Broker, protocol:
         for member in members:
             member.subscribe(["orders"])
         wait_until(are_done, "a partition for each")
-        # librdkafka can hand out a record from before the reset, or a later one twice (docs/testing.md).
+        # librdkafka can hand out a record from before the reset, or a later one twice (docs/develop/testing.md).
         assert read == {(0, 0), (1, 0)}
         assert [each.value for each in broker.records("orders")] == [value.encode()] * 2
         read.clear()

@@ -23,7 +23,7 @@ def registries(node, tmp_path, unique):
     with start(unique("source")) as source, start(unique("destination")) as destination:
 
         def copy(*, is_dry_run=False):
-            line = blocks("registry", "Copying schemas", "sh")[0].splitlines()[not is_dry_run].partition("#")[0]
+            line = blocks("develop/registry", "Copying schemas", "sh")[0].splitlines()[not is_dry_run].partition("#")[0]
             line = line.removeprefix("barnabas ").replace("http://old.example:8081", source.url)
             return run_line(f"{line} --schema-registry {destination.url}", node.bootstrap)
 

@@ -52,7 +52,7 @@ def read_to_end(topic, group):
 
 
 def open_producer():
-    # The checklist of production.md asks for the idle time, because of librdkafka's issue 5511.
+    # The checklist of run/production.md asks for the idle time, because of librdkafka's issue 5511.
     own = {"transactional.id": "shop.copier", "connections.max.idle.ms": 10_000, "sticky.partitioning.linger.ms": 0}
     producer = Producer(read_settings() | own)
     producer.init_transactions(TIMEOUT_S)

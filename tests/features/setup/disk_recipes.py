@@ -15,7 +15,7 @@ def check_both_disks(operator, orders):
 def add_disk(operator):
     orders = read_orders(operator)
     operator.run(FIRST, f"sudo mkdir -p {DISK}/lost+found")
-    operator.follow("operate", "Adding a machine or a disk", replacements=CONFIRMED)
+    operator.follow("run/operate", "Adding a machine or a disk", replacements=CONFIRMED)
     operator.run(FIRST, "sudo barnabas topic create shop.spread -p 2")
     operator.await_output(FIRST, f"sudo ls {DISK}", "shop.spread")
     check_both_disks(operator, orders)
@@ -24,9 +24,9 @@ def add_disk(operator):
 def replace_disk(operator):
     """Needs three machines."""
     orders = read_orders(operator)
-    operator.follow("recovery", "One of several disks is lost", slice(1))
+    operator.follow("fix/recovery", "One of several disks is lost", slice(1))
     operator.run(FIRST, f"sudo rm -r {DISK}; sudo mkdir {DISK}")
     assert "is not mounted" in operator.run(FIRST, f"! sudo barnabas join 1 {FIRST}")
     assert not operator.run(FIRST, f"sudo ls {DISK}")
-    operator.follow("recovery", "One of several disks is lost", slice(1, None), CONFIRMED)
+    operator.follow("fix/recovery", "One of several disks is lost", slice(1, None), CONFIRMED)
     check_both_disks(operator, orders)

@@ -22,7 +22,7 @@ class PackageHosts:
         host = self._network.add(name, build_bare_image())
         host.run("! command -v python3 python cc gcc git")
         host.put_package(build_package())
-        host.run(*blocks("install", "On a server", "sh"), user=USER)
+        host.run(*blocks("start/install", "On a server", "sh"), user=USER)
         return host
 
 

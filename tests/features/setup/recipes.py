@@ -39,7 +39,7 @@ def bring_back_deleted_topic(operator):
     orders = read_orders(operator)
     await_backup(operator)
     operator.run(FIRST, "sudo barnabas topic delete shop.orders --yes")
-    find, restore, serve, describe, copy = map(textwrap.dedent, blocks("restore", "A deleted topic", "sh"))
+    find, restore, serve, describe, copy = map(textwrap.dedent, blocks("fix/restore", "A deleted topic", "sh"))
     points = operator.await_output(FIRST, find, "shop.orders").splitlines()
     [deletion] = [json.loads(line)["point"] for line in points if "shop.orders" in line]
     output = operator.run(FIRST, restore.replace("811", str(deletion - 1)))
@@ -59,9 +59,9 @@ def bring_back_deleted_topic(operator):
 def administer_from_laptop(operator):
     name = "laptop.example"
     operator.hosts[name] = operator.network.add(name)
-    operator.follow("operate", "Administering from a laptop", slice(1))
+    operator.follow("run/operate", "Administering from a laptop", slice(1))
     operator.copy(FIRST, "alice", operator.hosts[name], USER)
-    assert "not-looked-at" not in operator.follow("operate", "Administering from a laptop", slice(1, None))
+    assert "not-looked-at" not in operator.follow("run/operate", "Administering from a laptop", slice(1, None))
     operator.run(
         name,
         """rm -r alice
@@ -83,8 +83,8 @@ def add_and_remove_machine(operator):
     key = operator.hosts[FIRST].run("cat /etc/barnabas/cluster.key").output
     operator.hosts[name].write_file("cluster.key", key, user=USER, mode=0o600)
     operator.run(name, f"sudo barnabas join 4 {name} --key cluster.key")
-    assert '"kind": "move"' in operator.follow("operate", "Rebalancing", slice(1))
-    operator.follow("operate", "Removing a node")
+    assert '"kind": "move"' in operator.follow("run/operate", "Rebalancing", slice(1))
+    operator.follow("run/operate", "Removing a node")
     operator.hosts.pop(name).remove()
     operator.await_health(FIRST)
     assert read_orders(operator) == orders
@@ -93,7 +93,7 @@ def add_and_remove_machine(operator):
 def shrink_to_one_machine(operator):
     """Afterwards host2 and host3 are new, empty machines."""
     orders = read_orders(operator)
-    operator.follow("operate", "From three machines to one")
+    operator.follow("run/operate", "From three machines to one")
     replace_machines(operator, SECOND, THIRD)
     assert [node for node, _ in operator.read_voters(FIRST)] == [1]
     assert read_orders(operator) == orders
@@ -118,7 +118,7 @@ def lose_two_machines(operator):
     operator.copy(FIRST, "shop", operator.hosts[SECOND], USER)
     replace_machines(operator, FIRST, THIRD)
     output = operator.follow(
-        "recovery", "Two machines are lost", replacements=[("--restore", "--restore || echo failed")]
+        "fix/recovery", "Two machines are lost", replacements=[("--restore", "--restore || echo failed")]
     )
     if output.endswith("failed\n"):  # Only a survivor that was the active controller writes an incomplete point.
         complete = re.search(r"`(--point \d+)` restores the last complete", output)
@@ -132,7 +132,7 @@ def lose_two_machines(operator):
 def start_over(operator, name=FIRST):
     """The host must have the only node."""
     operator.run(name, "sudo mkdir -m 755 /mnt/backup-2")
-    operator.follow("operate", "Starting over", replacements=[(FIRST, name)])
+    operator.follow("run/operate", "Starting over", replacements=[(FIRST, name)])
     assert "shop." not in operator.run(name, "sudo barnabas topic list")
     operator.run(name, f"barnabas produce shop.orders one {AS_SHOP}")
     assert "certificate" in operator.run(name, "! barnabas topic list --command-config shop.former/java.properties")

@@ -124,7 +124,7 @@ def test_a_monitor_sees_the_lag_but_no_records(node):
 
 def test_a_password_changes_without_downtime_and_never_returns(node):
     shell = Shell(node.folder.parent, {"shop": "till"}, BARNABAS_DIR=str(node.folder))
-    add_second, delete_first = blocks("clients", "Changing a password without downtime", "sh")
+    add_second, delete_first = blocks("develop/clients", "Changing a password without downtime", "sh")
     shell.run("barnabas client till; barnabas acl allow User:till produce topic shared")
     old = load(node, "till")
     shutil.copytree(shell.folder / "till", shell.folder / "stale")
@@ -190,7 +190,7 @@ async def test_every_kind_of_client_accepts_the_shared_files(node):
 def test_the_environment_file_is_enough_to_connect(node):
     shell = Shell(node.folder.parent, {"shop": "boxed"}, BARNABAS_DIR=str(node.folder))
     shell.run("barnabas client shop")
-    exported = shell.run(blocks("clients", "Environment variables", "sh")[0] + "env").stdout
+    exported = shell.run(blocks("develop/clients", "Environment variables", "sh")[0] + "env").stdout
     variables = dict(line.split("=", 1) for line in exported.splitlines() if line.startswith("KAFKA_"))
     keys = ("bootstrap.servers", "security.protocol", "sasl.mechanism", "sasl.username", "sasl.password")
     settings = {key: variables[f"KAFKA_{key.upper().replace('.', '_')}"] for key in keys}

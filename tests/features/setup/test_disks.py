@@ -26,7 +26,7 @@ def test_the_only_node_gets_a_second_disk(operator):
 
 @pytest.mark.long
 def test_the_second_disk_is_replaced_on_one_of_three_nodes(operator):
-    operator.follow("production", "Three machines")
+    operator.follow("run/production", "Three machines")
     disk_recipes.add_disk(operator)
     disk_recipes.replace_disk(operator)
 

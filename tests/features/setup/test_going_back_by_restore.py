@@ -1,4 +1,4 @@
-"""Follows upgrade.md's way back from a raised feature level, on three hosts with `--prefix` and `--dir`."""
+"""Follows run/upgrade.md's way back from a raised feature level, on three hosts with `--prefix` and `--dir`."""
 
 import shlex
 import sys
@@ -14,7 +14,7 @@ from tests.support.builds import build_package, build_package_with_next_level
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(3000), pytest.mark.xdist_group("package")]
 
-SECTION = ("upgrade", "Going back by a restore")
+SECTION = ("run/upgrade", "Going back by a restore")
 
 
 class PackageOperator(Operator):
@@ -39,7 +39,7 @@ def test_three_hosts_go_back_to_a_point_from_before_the_level_was_raised(tmp_pat
         operator = PackageOperator(network, sys.executable)
         operator.install(build_package())
         for title in ("The first machine", "An application", "Three machines"):
-            operator.follow("production", title)
+            operator.follow("run/production", title)
         operator.install(build_package_with_next_level("90.0.1"))
         for name in NAMES:
             operator.run(name, "barnabas service restart")
@@ -49,7 +49,7 @@ def test_three_hosts_go_back_to_a_point_from_before_the_level_was_raised(tmp_pat
         await_backup(operator)
         before = datetime.now(UTC).isoformat(timespec="milliseconds")
 
-        operator.follow("upgrade", "Upgrading", slice(1, None))
+        operator.follow("run/upgrade", "Upgrading", slice(1, None))
         assert operator.read_level() == LATEST_METADATA_VERSION + 1
         operator.run(FIRST, "barnabas produce shop.orders 'after the upgrade'")
         await_backup(operator)
@@ -60,7 +60,7 @@ def test_three_hosts_go_back_to_a_point_from_before_the_level_was_raised(tmp_pat
         operator.run(FIRST, "barnabas service restart")  # Without systemd, the rollback does not restart the node.
         for name in NAMES[1:]:
             assert "levels cannot be checked" in operator.follow(*SECTION, slice(2, 3), [(NAMES[1], name)])
-        assert "any one node can stop" in operator.follow("production", "Three machines")
+        assert "any one node can stop" in operator.follow("run/production", "Three machines")
 
         for name in NAMES:
             assert "/releases/90.0.0-" in operator.run(name, "readlink -f opt/current")

@@ -105,7 +105,7 @@ def test_from_three_machines_to_five_and_without_the_first_two(tmp_path, monkeyp
     with folder_hosts(tmp_path) as network:
         operator = Operator(network, sys.executable)
         for title in ("The first machine", "An application", "Three machines"):
-            operator.follow("production", title)
+            operator.follow("run/production", title)
         operator.run(recipes.FIRST, "sudo barnabas topic create shop.in shop.out -p 3")
         operator.copy(recipes.FIRST, "shop", operator.app)
         operator.start_application()
@@ -120,7 +120,7 @@ def test_from_three_machines_to_five_and_without_the_first_two(tmp_path, monkeyp
         running = {1, 2, 3, 5}
         for old, new in ((1, 4), (2, 5)):
             running.add(new)
-            for block in blocks("operate", "Replacing a machine", "sh"):
+            for block in blocks("run/operate", "Replacing a machine", "sh"):
                 script = textwrap.dedent(block).translate(str.maketrans("134", f"3{old}{new}"))
                 operator.run(re.match(r"# on (\S+)", script)[1], ASKS.sub(r"\g<0> --yes", script))
                 if "service stop" in script:

@@ -1,4 +1,4 @@
-"""Follows production.md and recovery.md through a cluster's life, under an exactly-once application."""
+"""Follows run/production.md and fix/recovery.md through a cluster's life, under an exactly-once application."""
 
 import json
 import sys
@@ -15,22 +15,22 @@ from tests.support.waiting import poll
 
 
 def set_up_and_grow(operator):
-    operator.follow("production", "The first machine")
+    operator.follow("run/production", "The first machine")
     operator.saved_key = operator.hosts[NAMES[0]].run("cat cluster.key", user=USER).output
-    assert "first order" in operator.follow("production", "An application")
-    assert "Restart" not in operator.follow("production", "Alerts")
+    assert "first order" in operator.follow("run/production", "An application")
+    assert "Restart" not in operator.follow("run/production", "Alerts")
     operator.run(NAMES[0], "sudo barnabas topic create shop.in shop.out -p 3")
     operator.run(
         NAMES[0], """echo '"string"' > order.avsc; sudo barnabas schema register shop.orders-value order.avsc"""
     )
     operator.copy(NAMES[0], "shop", operator.app)
     operator.start_application()
-    assert "any one node can stop" in operator.follow("production", "Three machines")
+    assert "any one node can stop" in operator.follow("run/production", "Three machines")
     operator.await_progress()
     assert operator.app.run("cat failures").output == ""
     operator.copy(NAMES[0], "shop", operator.app)
     operator.await_health(NAMES[1])
-    operator.follow("recovery", "Rehearsing a restore")
+    operator.follow("fix/recovery", "Rehearsing a restore")
 
 
 def kill_each_node(operator):
@@ -48,7 +48,7 @@ def wipe_first_node(operator, show_log):
     operator.await_output(NAMES[0], show_log, "has no data of cluster")
     assert "does not start over" in operator.run(NAMES[0], "! sudo barnabas init host1.example")
     operator.await_output(NAMES[1], "sudo barnabas doctor", "sudo barnabas join 1 HOST")
-    operator.follow("recovery", "A disk is lost")
+    operator.follow("fix/recovery", "A disk is lost")
     operator.run(NAMES[0], "sudo barnabas cluster can-stop 2")
 
 
@@ -56,7 +56,7 @@ def replace_third_machine(operator, show_log):
     before = operator.read_voters(NAMES[0])
     operator.hosts[NAMES[2]].kill()
     operator.hosts["host4.example"] = operator.network.add("host4.example")
-    operator.follow("recovery", "A machine is lost")
+    operator.follow("fix/recovery", "A machine is lost")
     voters = operator.read_voters(NAMES[0])
     assert len(voters) == 3 and [node for node, _ in voters - before] == [3]
     operator.hosts[NAMES[2]].boot()
@@ -72,7 +72,7 @@ def move_all_machines(operator):
     operator.hosts = {f"new{number}.example": host for number, host in enumerate(operator.hosts.values(), 1)}
     for name, host in operator.hosts.items():
         host.move(name)
-    operator.follow("recovery", "New addresses")
+    operator.follow("fix/recovery", "New addresses")
     operator.copy("new1.example", "shop", operator.app)
     operator.start_application()
     operator.await_health("new3.example")
@@ -98,19 +98,19 @@ def lose_all_machines(operator, old_settings):
     assert "Are all old machines off" in operator.run(
         NAMES[0], "! sudo barnabas init host1.example --restore --key cluster.key"
     )
-    operator.follow("recovery", "All machines are lost")
+    operator.follow("fix/recovery", "All machines are lost")
     operator.app.write_file("shop/confluent-kafka.json", old_settings)
     operator.app.copy_to("shop", operator.hosts[NAMES[0]], user=USER)
     operator.app.write_file("failures", "")
     operator.start_application()
-    operator.follow("production", "Three machines")
+    operator.follow("run/production", "Three machines")
     operator.stop_and_check_application()
     assert operator.app.run("cat failures").output == ""
 
 
 def replace_key(operator):
     operator.run(NAMES[0], "echo by-hand | sudo barnabas user create carol")
-    output = operator.follow("recovery", "The key has leaked")
+    output = operator.follow("fix/recovery", "The key has leaked")
     assert "have NOT changed: carol\n" in output and output.count("All nodes have it") == 1
     operator.copy(NAMES[0], "new-clients/shop", operator.app)
     operator.start_application()
@@ -130,7 +130,7 @@ def follow_both_pages(operator, show_log, after_growth=lambda operator: None):
     move_all_machines(operator)
     lose_all_machines(operator, settings)
     replace_key(operator)
-    operator.follow("operate", "Restarting a node")
+    operator.follow("run/operate", "Restarting a node")
     operator.stop_and_check_application()
     admin_password = operator.hosts[NAMES[0]].run("cat /etc/barnabas/admin.password").output.strip()
     operator.run(NAMES[0], show_log)
@@ -151,9 +151,9 @@ def check_system_and_upgrade(operator):
     assert "shop.in" in operator.run(NAMES[0], "cd /; sudo -u barnabas barnabas topic list")
     for name, host in operator.hosts.items():
         host.put_package(build_package("90.0.1"))
-        follow_on(operator, name, "upgrade", "Upgrading")
+        follow_on(operator, name, "run/upgrade", "Upgrading")
         assert_runs(host, "90.0.1")
-    operator.follow("upgrade", "Upgrading", slice(1, None))
+    operator.follow("run/upgrade", "Upgrading", slice(1, None))
     operator.await_health(NAMES[0])
 
 
@@ -168,7 +168,7 @@ def uninstall_all(operator):
 
 
 def uninstall(operator, name):
-    operator.follow("install", "Uninstalling", replacements=[(NAMES[0], name), ("uninstall", "uninstall --yes")])
+    operator.follow("start/install", "Uninstalling", replacements=[(NAMES[0], name), ("uninstall", "uninstall --yes")])
     assert operator.run(name, "find /opt /usr/local/bin /etc/systemd -name 'barnabas*'; ! pgrep -u barnabas") == ""
     operator.run(name, "sudo ls /etc/barnabas/{cluster.key,server.properties} /var/lib/barnabas/data/shop.in-0")
 
@@ -213,7 +213,7 @@ def test_adopted_data_with_a_certificate_of_another_ca(kind, tmp_path):
             barnabas produce orders one two -b localhost:{port}
             barnabas consume orders -g billing -n 1 -b localhost:{port}""",
         )
-        operator.follow("production", "Keeping the data of `barnabas serve`")
+        operator.follow("run/production", "Keeping the data of `barnabas serve`")
         authority = trustme.CA()
         certificate = authority.create_child_ca().issue_cert(network.resolve(name) if kind == "folders" else name)
         files = {
@@ -224,7 +224,7 @@ def test_adopted_data_with_a_certificate_of_another_ca(kind, tmp_path):
         for file, parts in files.items():
             operator.hosts[name].write_file(f"{file}.pem", b"".join(each.bytes() for each in parts), user=USER)
         operator.run(name, "cp shop/java.properties old.properties")
-        operator.follow("operate", "Your own certificate")
+        operator.follow("run/operate", "Your own certificate")
         operator.run(name, "sudo barnabas service restart")
         assert "certificate" in operator.run(name, "! barnabas topic list --command-config old.properties")
         assert (

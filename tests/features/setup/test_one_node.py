@@ -182,7 +182,7 @@ def test_empty_disk_founds_no_cluster_and_is_restored(nodes, tmp_path):
 @pytest.mark.extended
 def test_key_alone_restores_from_a_bucket(nodes, tmp_path):
     old, new = nodes[:2]
-    (example,) = blocks("production", "A backup in a bucket", "ini")
+    (example,) = blocks("run/production", "A backup in a bucket", "ini")
     keys = tmp_path / "bucket.env"
     with S3Server(tmp_path / "store") as store:
         options = ("--backup", store.url("kafka"), "--backup-credentials", keys)

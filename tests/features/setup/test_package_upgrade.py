@@ -1,4 +1,4 @@
-"""Follows upgrade.md on hosts that 0.4.0 has set up."""
+"""Follows run/upgrade.md on hosts that 0.4.0 has set up."""
 
 import pytest
 
@@ -17,9 +17,9 @@ SHOW_PROCESS = "systemctl show -P MainPID barnabas"
 def test_three_hosts_upgrade_and_go_back_under_an_application():
     with package_hosts(VENV_RELEASE) as network:
         operator = Operator(network, PYTHON)
-        operator.follow("production", "The first machine")
+        operator.follow("run/production", "The first machine")
         operator.run(NAMES[0], "sudo barnabas client shop; sudo barnabas topic create shop.in shop.out -p 3")
-        operator.follow("production", "Three machines")
+        operator.follow("run/production", "Three machines")
         operator.copy(NAMES[0], "shop", operator.app)
         operator.start_application()
         files = {name: read_generated_files(host) for name, host in operator.hosts.items()}
@@ -35,7 +35,7 @@ def test_three_hosts_upgrade_and_go_back_under_an_application():
         operator.run(NAMES[2], "! systemctl is-active barnabas barnabas-watch && sudo barnabas service start")
 
         for name, host in operator.hosts.items():
-            follow_on(operator, name, "upgrade", "Upgrading")
+            follow_on(operator, name, "run/upgrade", "Upgrading")
             assert_runs(host, "90.0.0")
             host.run("grep -x barnabas.sasl.revocation.enable=true /etc/barnabas/server.properties")
             operator.await_progress()
@@ -43,7 +43,7 @@ def test_three_hosts_upgrade_and_go_back_under_an_application():
 
         operator.run(NAMES[1], "sudo rm /opt/barnabas/current/python/bin/python3; ! barnabas version")
         for name, host in operator.hosts.items():
-            follow_on(operator, name, "upgrade", "Going back")
+            follow_on(operator, name, "run/upgrade", "Going back")
             assert_runs(host, None)
             assert "barnabas 0.4.0 " in operator.run(name, "barnabas version")
             assert read_generated_files(host) == files[name]

@@ -15,7 +15,7 @@ def shrink_and_grow_under_an_application(operator):
     operator.start_application()
     recipes.shrink_to_one_machine(operator)
     operator.stop_and_check_application()
-    assert "any one node can stop" in operator.follow("production", "Three machines")
+    assert "any one node can stop" in operator.follow("run/production", "Three machines")
 
 
 @pytest.mark.long
@@ -25,7 +25,7 @@ def test_recipes_on_one_cluster(tmp_path, monkeypatch):
     with folder_hosts(tmp_path) as network:
         operator = Operator(network, sys.executable)
         for title in ("The first machine", "An application", "Three machines"):
-            operator.follow("production", title)
+            operator.follow("run/production", title)
         recipes.administer_from_laptop(operator)
         recipes.bring_back_deleted_topic(operator)
         recipes.add_and_remove_machine(operator)

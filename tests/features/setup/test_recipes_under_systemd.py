@@ -14,11 +14,11 @@ def test_recipes_under_systemd():
     with package_hosts() as network:
         operator = Operator(network, PYTHON)
         for title in ("The first machine", "An application", "Three machines"):
-            operator.follow("production", title)
+            operator.follow("run/production", title)
         recipes.administer_from_laptop(operator)
         recipes.bring_back_deleted_topic(operator)
         recipes.add_and_remove_machine(operator)
         recipes.shrink_to_one_machine(operator)
-        operator.follow("production", "Three machines")
+        operator.follow("run/production", "Three machines")
         recipes.lose_two_machines(operator)
         recipes.start_over(operator, recipes.SECOND)

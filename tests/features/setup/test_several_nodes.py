@@ -37,7 +37,7 @@ def test_rehearsal_of_the_manual(nodes, tmp_path):
         script = f'barnabas() {{ {shlex.join(PROGRAM)} "$@"; }}\n{script}'
         subprocess.run(["sh", "-ec", script], cwd=tmp_path, check=True, timeout=DEADLINE_S)
 
-    start, stop = blocks("production", "Without root or systemd", "sh")
+    start, stop = blocks("run/production", "Without root or systemd", "sh")
     run(start)
     nodes[0].run("produce", "shop.orders", "one", "--command-config", "shop/java.properties")
     assert read_replica_counts(nodes[0]) == {"shop.orders": 3}

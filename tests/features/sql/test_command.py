@@ -110,7 +110,7 @@ def test_the_documented_queries(sql, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "regions.csv").write_text("city,region\nOslo,north\nRome,south\n")
     (tmp_path / "users.csv").write_text("id,name\n1,Ann\n2,Bob\n1,Anna\n")
-    page = (ROOT / "docs" / "sql.md").read_text()
+    page = (ROOT / "docs/develop/sql.md").read_text()
     sql.fill("users", [])
     pipeline = re.search(r"^barnabas sql .*\| barnabas produce.*", page, re.M)[0].replace(
         "barnabas", '"$0" -m barnabas'

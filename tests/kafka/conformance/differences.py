@@ -1,4 +1,4 @@
-"""The intended differences from Apache Kafka's responses, with reasons; docs/differences.md lists them."""
+"""The intended differences from Apache Kafka's responses, with reasons; docs/reference/differences.md lists them."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import Any
 from bench.pages import Section
 from tests.kafka.conformance.cases import Case
 
-PAGE = Path("docs/differences.md")
+PAGE = Path("docs/reference/differences.md")
 
 
 def anything(_: Any) -> bool:
@@ -95,8 +95,8 @@ DIFFERENCES: tuple[Difference, ...] = (
         "Produce",
         "^$",
         "^$",
-        "A producer [expires](compatibility.md#inactive-producers) by the broker's clock, whatever the timestamps of "
-        "its records.",
+        "A producer [expires](../start/compatibility.md#inactive-producers) by the broker's clock, whatever the "
+        "timestamps of its records.",
         "Apache Kafka forgets a producer of old records at the next check or restart, and stores its retries twice.",
         unshown="the cases restart no broker; tests/unit/storage/test_producer_expiry.py does",
     ),
@@ -104,8 +104,8 @@ DIFFERENCES: tuple[Difference, ...] = (
         "Produce",
         "^$",
         "^$",
-        "A producer may [skip sequence numbers once](nodes.md#when-a-producer-expires) if the replica has copied a "
-        "compacted part of the log after its last batch.",
+        "A producer may [skip sequence numbers once](../internals/nodes.md#when-a-producer-expires) if the replica has "
+        "copied a compacted part of the log after its last batch.",
         "Apache Kafka accepts that only once the timestamp of that batch has expired.",
         unshown="the cases copy no compacted log; tests/unit/storage/test_producer_gaps.py does",
     ),
@@ -193,7 +193,8 @@ DIFFERENCES: tuple[Difference, ...] = (
         "made_by_asking|(in|beside)_a_transaction|of_a_fenced_producer|transactions_side_by_side",
         r"(Metadata .*\.leader_epoch|\.coordinator_epoch|Fetch .*\.value)$",
         "The leader epochs of a recreated topic start above those of the deleted one.",
-        "Apache Kafka starts at 0, and [running consumers](compatibility.md#committed-offsets) stall or skip records.",
+        "Apache Kafka starts at 0, and [running consumers](../start/compatibility.md#committed-offsets) stall or "
+        "skip records.",
         kafka=is_(0, bytes(6)),
         here=is_(1, bytes(5) + b"\1"),
         listed_under="Metadata",
@@ -250,7 +251,7 @@ DIFFERENCES: tuple[Difference, ...] = (
         "^$",
         "^$",
         "A static consumer that returns with other topics, or finds a partition without an owner, causes a "
-        "[rebalance](compatibility.md#static-members).",
+        "[rebalance](../start/compatibility.md#static-members).",
         "Apache Kafka gives it its old assignment, and no member reads the new topic or partition (KAFKA-12759).",
         unshown="tests/features/clients/test_static_members.py shows it with a real client",
     ),
@@ -388,7 +389,8 @@ DIFFERENCES: tuple[Difference, ...] = (
         "a_group|every_key_of_brokers_in_force",
         r"configs\.barnabas\.(share\.|lag\.stuck\.ms)",
         "Groups have additional keys that begin with barnabas.",
-        "They set the strict limit, the backoff and the delay of [queues](queues.md), and a [lag limit](lag.md).",
+        "They set the strict limit, the backoff and the delay of [queues](../develop/queues.md), and a "
+        "[lag limit](../fix/lag.md).",
         listed_under="DescribeConfigs",
     ),
     Difference(

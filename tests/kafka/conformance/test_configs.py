@@ -3,7 +3,7 @@ metrics, loggers, and resources that do not exist.
 
 Not tested: AlterConfigs with one resource twice in a request, which Apache Kafka never answers; unknown operations,
 which make its controller resign; appending to a read-only list, on which it fails; and keys for security and plug-ins,
-which it accepts and Barnabas rejects until it supports them (docs/configuration.md).
+which it accepts and Barnabas rejects until it supports them (docs/reference/configuration.md).
 """
 
 from __future__ import annotations

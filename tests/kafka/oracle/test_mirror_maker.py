@@ -1,4 +1,4 @@
-"""Follows "From a managed cluster" of docs/migrate.md, from Apache Kafka to the manual's three nodes.
+"""Follows "From a managed cluster" of docs/start/migrate.md, from Apache Kafka to the manual's three nodes.
 
 Only addresses are replaced, and connect-mirror-maker.sh by the class that it starts.
 """
@@ -21,7 +21,7 @@ from tests.support.waiting import DEADLINE_S, wait_until
 
 pytestmark = pytest.mark.long
 
-SECTION = "migrate", "From a managed cluster"
+SECTION = "start/migrate", "From a managed cluster"
 TOPICS = "orders", "payments"
 PARTITIONS = 3
 MIRROR_DEADLINE_S = 300
@@ -85,7 +85,9 @@ def test_records_are_copied_and_groups_continue_where_they_stopped(tmp_path):
         new = site.bootstrap
         for node_id in (1, 2, 3):
             site.start(
-                NODE_FILES["setup-by-hand-2"], node_id, "--standalone" if node_id == 1 else "--no-initial-controllers"
+                NODE_FILES["other-setups/setup-by-hand-2"],
+                node_id,
+                "--standalone" if node_id == 1 else "--no-initial-controllers",
             )
         settings, start, checks = (
             site.localize(textwrap.dedent(block)).replace("managed.example:9092", old)

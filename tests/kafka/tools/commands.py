@@ -425,7 +425,7 @@ NOT_OURS: dict[str, str] = {
     "kafka-configs": "All of it is compared by `tests/kafka/conformance/test_config_tool.py`.",
     "kafka-storage format": "It speaks to no node; `barnabas format` has its flags, and `tests/kafka/oracle` opens "
     "directories of the one with the other.",
-    "kafka-jmx": "It asks a JVM; a node of ours has none. Its metrics are Prometheus's (docs/metrics.md).",
+    "kafka-jmx": "It asks a JVM; a node of ours has none. Its metrics are Prometheus's (docs/run/metrics.md).",
     "kafka-server-start, kafka-server-stop, kafka-run-class": "They start Apache Kafka; here `barnabas serve` does.",
     "connect-distributed, connect-standalone, connect-mirror-maker, connect-plugin-path": "Programs of their own, "
     "clients of a broker; they do not administer a node.",

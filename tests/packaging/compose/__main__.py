@@ -2,7 +2,7 @@
 
     cluster         docker-compose.yml: three nodes and Prometheus, each killed under load
     secure          docker-compose.secure.yml: its user gets in, and nobody else
-    recipes         the recipes of docs/containers.md for one node, and the advice of `doctor`
+    recipes         the recipes of docs/start/containers.md for one node, and the advice of `doctor`
     tiered          docker-compose.tiered.yml: records come back from its S3 server, which refuses MinIO's volume
     volumes         a volume on the data folder's parent; a cluster that loses one volume, and two
     restore         the loss of all volumes, and the manual's recipe for a restore

@@ -58,7 +58,7 @@ def check(*, grafana: bool, keep: bool) -> Check:
 
 
 def _use_from_containers(project: Project) -> None:
-    _, inside, from_container = blocks("containers", "Several nodes", "sh")
+    _, inside, from_container = blocks("start/containers", "Several nodes", "sh")
     run_recipe(project, inside)
     assert (project.folder / "orders.csv").read_text() == "id\n1\n"
     assert "id" in run_recipe(project, from_container)

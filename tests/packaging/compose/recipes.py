@@ -1,4 +1,4 @@
-"""The recipes of docs/containers.md from the page's own text.
+"""The recipes of docs/start/containers.md from the page's own text.
 
 Only the names of images, containers and volumes, and the host's ports, are replaced.
 """
@@ -47,11 +47,11 @@ def _container(block: str) -> Iterator[str]:
 
 
 def _run() -> str:
-    start, use = blocks("containers", "", "sh")
+    start, use = blocks("start/containers", "", "sh")
     with _container(start) as name:
         outputs = [docker(*line.replace("kafka", name).split()[1:]) for line in use.splitlines()]
         assert "one" in outputs[-1]
-    with _container(*blocks("containers", "The console", "sh")) as name:
+    with _container(*blocks("start/containers", "The console", "sh")) as name:
         docker("exec", name, "barnabas", "produce", "orders", "one")
         log = subprocess.run(["docker", "logs", name], capture_output=True, text=True, check=True).stderr
         ((port, query),) = re.findall(r"the console is at http://127.0.0.1:(\d+)/(\S+)", log)
@@ -62,7 +62,7 @@ def _run() -> str:
 def _other_port() -> str:
     port, closed_port = free_ports(2)
     host = Commands(f"localhost:{port}")
-    (recipe,) = blocks("containers", "Another published port", "sh")
+    (recipe,) = blocks("start/containers", "Another published port", "sh")
     with _container(recipe.replace("19092", str(port))) as name:
         docker("exec", name, "barnabas", "produce", "orders", "one")
         assert "one" in host.text("consume orders -e")
@@ -78,7 +78,7 @@ def _other_port() -> str:
 
 def _listeners() -> str:
     port, registry_port = free_ports(2)
-    (text,) = blocks("containers", "For the host and for other containers", "yaml")
+    (text,) = blocks("start/containers", "For the host and for other containers", "yaml")
     text = re.sub(r"(127\.0\.0\.1|localhost):9092", rf"\1:{port}", text).replace("image: barnabas", f"image: {IMAGE}")
     content = yaml.safe_load(text)
     kafka = content["services"]["kafka"]
@@ -87,7 +87,9 @@ def _listeners() -> str:
     with tempfile.TemporaryDirectory() as directory:
         (file := Path(directory) / "compose.yml").write_text(yaml.safe_dump(content))
         with Project("listeners", file, {}) as project, Registry(f"http://127.0.0.1:{registry_port}") as registry:
-            assert "one" in run_recipe(project, *blocks("containers", "For the host and for other containers", "sh"))
+            assert "one" in run_recipe(
+                project, *blocks("start/containers", "For the host and for other containers", "sh")
+            )
             assert [each.value for each in read_all(f"localhost:{port}", "orders", 1)] == [b"one"]
             assert registry.register("orders-value", Definition('"int"')) == 1
     return "a container writes, the host reads, and the registry works behind other published ports"

@@ -62,7 +62,7 @@ def _file_with_backup(directory: Path) -> Path:
 
 
 def _recipe() -> str:
-    (recipe,) = blocks("recovery-other-setups", "Restoring with Compose", "sh")
+    (recipe,) = blocks("other-setups/recovery", "Restoring with Compose", "sh")
     return recipe
 
 

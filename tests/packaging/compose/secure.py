@@ -36,8 +36,8 @@ def check(*, keep: bool) -> Check:
     def run() -> str:
         *ports, registry_port = free_ports(4)
         variables = dict(zip(PORT_VARIABLES, map(str, ports), strict=False), REGISTRY_PORT=str(registry_port))
-        start, from_host, from_container, renew = blocks("containers", "The secure cluster", "sh")
-        (program,) = blocks("containers", "The secure cluster", "python")
+        start, from_host, from_container, renew = blocks("start/containers", "The secure cluster", "sh")
+        (program,) = blocks("start/containers", "The secure cluster", "python")
         with Project("secure", ROOT / "docker-compose.secure.yml", variables, keep=keep) as project:
             run_recipe(project, start)
             run_recipe(project, from_host)

@@ -27,7 +27,7 @@ def _records() -> str:
     ports = _ports()
     bootstrap, values = f"localhost:{ports['NODE_PORT']}", [b"%10000d" % number for number in range(500)]
     with Project("tiered", FILE, ports) as project:
-        run_recipe(project, *blocks("containers", "Tiered storage", "sh"))
+        run_recipe(project, *blocks("start/containers", "Tiered storage", "sh"))
         check_commands(project, "node")
         check_watcher(project)
         run_recipe(project, "docker run --rm --network barnabas-tiered_default barnabas doctor -b node:19092")

@@ -44,7 +44,7 @@ def _mount_parent() -> str:
 
 def _lose_volumes() -> str:
     ports = dict(zip(PORT_VARIABLES, map(str, free_ports(len(PORT_VARIABLES))), strict=True))
-    replace_one, release_one = blocks("containers", "A lost volume", "sh")
+    replace_one, release_one = blocks("start/containers", "A lost volume", "sh")
     with Project("lost", ROOT / "docker-compose.yml", ports) as project:
         project.compose("up", "--detach", "--wait", *NODES)
         project.barnabas("node1", "topic create orders -p 3")

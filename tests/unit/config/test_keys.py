@@ -82,7 +82,7 @@ def test_attributes_are_distinct() -> None:
 
 def test_generated_files_are_fresh() -> None:
     assert (ROOT / "config" / "attributes.py").read_text() == attributes_module(), "stale: run `make docs`"
-    document = (ROOT / "docs" / "configuration.md").read_text()
+    document = (ROOT / "docs/reference/configuration.md").read_text()
     assert document == configuration_document(), "stale: run `make docs`"
 
 

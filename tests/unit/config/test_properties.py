@@ -274,7 +274,7 @@ def test_an_override_is_a_key_and_a_value(override: str) -> None:
 
 
 def test_the_file_that_the_manual_gives_for_a_single_node_is_complete(tmp_path: Path) -> None:
-    text = (ROOT / "docs" / "setup-by-hand.md").read_text()
+    text = (ROOT / "docs/other-setups/setup-by-hand.md").read_text()
     [block, *_] = re.findall(r"^ *```properties\n(.*?)^ *```$", text, re.DOTALL | re.MULTILINE)
     file = tmp_path / "server.properties"
     file.write_text(textwrap.dedent(block))

@@ -1,4 +1,4 @@
-"""docs/permissions.md is written from the table of APIs."""
+"""docs/reference/permissions.md is written from the table of APIs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""docs/metrics-reference.md is written from the table of metrics."""
+"""docs/reference/metrics.md is written from the table of metrics."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ import pytest
 
 from broker.web.metrics.table import METRICS
 from docs.generators.metrics_document import DOCUMENT, metrics_document
+from tests.support.manual import section
 
 pytestmark = pytest.mark.extended
 
@@ -17,7 +18,7 @@ def test_the_document_is_current():
 
 
 def test_the_recommended_metrics_exist():
-    table = DOCUMENT.with_name("metrics.md").read_text().partition("## The most useful ones")[2].partition("\n## ")[0]
+    table = section("run/metrics", "The most useful ones")
     names = set(re.findall(r"`((?:kafka|barnabas|process)_\w+)", table))
     assert names
     assert names - METRICS.keys() == set()

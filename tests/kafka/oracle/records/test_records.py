@@ -367,7 +367,7 @@ class Twins:
             return
         self.state.update(analysis, NOW)
         for batch in views:
-            # Kafka takes this for the time of the append; see docs/differences.md.
+            # Kafka takes this for the time of the append; see docs/reference/differences.md.
             self.state.producers[batch.producer_id].last_timestamp = batch.max_timestamp
         stable = []
         for each in analysis.completed:
@@ -413,7 +413,7 @@ def some_append(source: random.Random, twins: Twins) -> None:
 
 def is_of_an_ended_transaction(entry: ProducerStateEntry, data: bytes) -> bool:
     """Whether the batch repeats the sequences of a batch whose transaction has ended. Kafka treats it as a duplicate
-    and loses it; see docs/differences.md."""
+    and loses it; see docs/reference/differences.md."""
     (batch,) = iter_batches(data)
     sequences = batch.base_sequence, batch.last_sequence
     is_known = sequences in [(each.first_sequence, each.last_sequence) for each in entry.batches]

@@ -119,7 +119,7 @@ class Pair:
         self.clock += rng.choice((0, 1, 5, -3))
         producer_id = rng.choice((-1, -1, 1, 2, 3))
         transactional = producer_id > 1 and rng.random() < 0.8
-        # Unlike in Kafka, a producer may skip ahead after a copied gap; see docs/compatibility.md.
+        # Unlike in Kafka, a producer may skip ahead after a copied gap; see docs/start/compatibility.md.
         entry = self.ours.producer_state.producers.get(producer_id)
         may_skip = entry and entry.current_txn_first_offset is None and entry.last_data_offset < self.gap_end
         sequence = next_sequence(self.ours, producer_id) + (rng.random() < 0.05 and not may_skip)
@@ -220,7 +220,7 @@ class Pair:
         # after DeleteRecords into the middle of a batch the last stable offset is before the log's start.
         self.kafka.tell("hw", self.ours.high_watermark)
         found = self.kafka.describe()
-        # Its time of a producer's last append is that batch's timestamp; see docs/differences.md.
+        # Its time of a producer's last append is that batch's timestamp; see docs/reference/differences.md.
         producers = [[*each[:3], *each[4:]] for each in found["producers"]]
         return found | {"stable": max(found["stable"], found["start"]), "producers": producers}
 

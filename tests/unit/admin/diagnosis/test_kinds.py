@@ -36,7 +36,7 @@ def test_the_alerts_exist_and_use_metrics_of_the_node():
 
 
 def test_the_kinds_that_nodes_report_are_declared():
-    backup_states = set(re.findall(r"^\| `(\w+)` \|", section("backup", "Monitoring"), re.M)) - {"ok", "starting"}
+    backup_states = set(re.findall(r"^\| `(\w+)` \|", section("run/backup", "Monitoring"), re.M)) - {"ok", "starting"}
     reported = {
         *(each for each in BacklogKind if each is not BacklogKind.UNDECIDED),
         *(f"backup-{state}" for state in backup_states),

@@ -124,14 +124,14 @@ def test_a_shell_reads_the_environment_file_as_docker_does(tmp_path):
     assert set(lines) <= set(exported.splitlines())
     variables = dict(line.split("=", 1) for line in lines)
     assert b64decode(variables["KAFKA_SSL_CA_BASE64"]).decode() == ACCESS.ca
-    assert [name for name in variables if f"`{name}`" not in section("clients", "Environment variables")] == []
+    assert [name for name in variables if f"`{name}`" not in section("develop/clients", "Environment variables")] == []
 
 
 def test_the_manuals_table_has_the_generated_settings(tmp_path):
     write(tmp_path)
     documented = {
         (file.name, setting)
-        for settings, files in re.findall(r"^\| (`.+?) \| (.+?) \|", section("client-settings"), re.M)
+        for settings, files in re.findall(r"^\| (`.+?) \| (.+?) \|", section("reference/client-settings"), re.M)
         for setting in re.findall("`(.+?)`", settings)
         for pattern in re.findall("`(.+?)`", files)
         for file in tmp_path.glob(pattern)

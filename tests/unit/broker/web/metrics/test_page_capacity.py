@@ -1,4 +1,4 @@
-"""docs/limits.md states the number of partitions that fit on the metrics page."""
+"""docs/run/limits.md states the number of partitions that fit on the metrics page."""
 
 import re
 
@@ -47,5 +47,5 @@ def test_the_manual_states_how_many_partitions_fit_on_the_page(monkeypatch):
     # The first topic's page lacks some series that are there only once.
     _, before, after = (page._free_bytes for page in pages)
     fitting = after / (before - after) * TOPIC_PARTITIONS
-    stated = re.search(r"drop series at about ([\d,]+) partitions", (ROOT / "docs/limits.md").read_text())[1]
+    stated = re.search(r"drop series at about ([\d,]+) partitions", (ROOT / "docs/run/limits.md").read_text())[1]
     assert 0.9 * fitting <= int(stated.replace(",", "")) <= fitting

@@ -35,7 +35,7 @@ def main() -> None:
     log(
         f"node {node_id} has had data, and its volume is not formatted now. It waits until all other controllers run, "
         "because its vote could otherwise erase topics. If several volumes are lost, see 'A lost volume' in "
-        "docs/containers.md"
+        "docs/start/containers.md"
     )
     reported = None
     while marker.exists() and (obstacle := find_obstacle(node_id)) is not None:
