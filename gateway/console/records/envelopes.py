@@ -28,10 +28,14 @@ class Content(NamedTuple):
 def unwrap(data: bytes) -> Content:
     """Returns the data itself if it is no envelope. A CloudEvent may hold the other two."""
     content, fields = _unwrap_connect(Content(data))
+    operation = ""
     if "specversion" in fields and (event_type := _read_string(fields, "type")):
+        # Debezium's CloudEventsConverter moves the operation out of the data.
+        operation = _read_string(fields, "iodebeziumop")
         content, fields = _unwrap_connect(_select(content, fields, ("data", "data_base64"), event_type))
-    operation = _read_string(fields, "op")
-    if operation in _OPERATIONS and _is_debezium(fields):
+    if not operation and _is_debezium(fields):
+        operation = _read_string(fields, "op")
+    if operation in _OPERATIONS:
         label = f"{content.label} {_OPERATIONS[operation]}".lstrip()
         return _select(content, fields, (_ROWS.get(operation, "after"), "updateDescription"), label)
     return content

@@ -34,6 +34,10 @@ CASES = [
     (EVENT | {"data": NEW}, "order.paid", NEW),
     (EVENT | {"data_base64": "AA=="}, "order.paid", "AA=="),
     (EVENT | {"data": connect(change("d", before=OLD))}, "order.paid delete", OLD),
+    (EVENT | {"iodebeziumop": "u", "data": {"before": OLD, "after": NEW}}, "order.paid update", NEW),
+    (EVENT | {"iodebeziumop": "d", "data": connect({"before": OLD})}, "order.paid delete", OLD),
+    (EVENT | {"iodebeziumop": "c", "data": "AA=="}, "order.paid insert", "AA=="),
+    (EVENT | {"iodebeziumop": "?", "data": NEW}, "order.paid", NEW),
     (EVENT, "order.paid", EVENT),
     *((each, "", each) for each in ({"schema": "v1", "payload": 1}, {"op": "c", "after": 1}, {"op": []}, [NEW], 5)),
 ]
