@@ -131,6 +131,22 @@ def advertised_host(config: NodeConfig, listener: Endpoint) -> str | None:
     )
 
 
+def address_for_users(config: NodeConfig, listener: Endpoint) -> str:
+    """Returns the bootstrap address that the console shows, and puts into commands.
+
+    `listener` is the console's own. It is often the inter-broker listener, which a container does not publish. So an
+    advertised client listener with the same security protocol comes first.
+    """
+    fitting = [
+        each
+        for each in config.advertised_listeners
+        if each.security_protocol == listener.security_protocol and each.host and each.port
+    ]
+    return min(
+        fitting, key=lambda each: each.listener_name == config.inter_broker_listener_name, default=listener
+    ).address
+
+
 def client_properties(config: NodeConfig, listener: Endpoint) -> dict[str, str]:
     """Returns client properties for the listener. They never include the node's own credentials."""
     properties = config.listener_properties(listener.listener_name)

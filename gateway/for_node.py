@@ -63,6 +63,8 @@ class LaunchSpec(msgspec.Struct):
     key: str
     advertised: list[tuple[str, int]] = []
     """The address that the node advertises for that client's listener."""
+    address_for_users: str = ""
+    """The bootstrap address to show to people, who may not reach that client's listener."""
 
     @property
     def scheme(self) -> str:
@@ -109,7 +111,7 @@ def main() -> int:
         wait_for_end(services, key_stores=key_stores)
         _report(GATEWAY_STOPS)
 
-    with advising_for(specs[0].client["bootstrap.servers"], None):
+    with advising_for(next((each for each in specs if each.name == CONSOLE), specs[0]).address_for_users, None):
         serve(listeners, [service.close for service in services], until=until)
 
 
@@ -131,6 +133,7 @@ def _console(spec: LaunchSpec, registry: LaunchSpec | None) -> Service:
         settings_without_login(spec.client),
         is_read_only=spec.is_read_only,
         base_path=spec.base_path,
+        shown_address=spec.address_for_users,
         key=spec.key,
         names=[spec.host],
         has_logins=spec.client["security.protocol"] in OVER_SASL,

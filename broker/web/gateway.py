@@ -26,6 +26,7 @@ from common.backoff import Backoff
 from config.gateway import (
     REST_HTTPS_KEY,
     ServiceBinding,
+    address_for_users,
     advertised_host,
     client_properties,
     is_customized,
@@ -157,6 +158,7 @@ class GatewayLauncher:
             "url": url,
             "host": (ip.is_unspecified and advertised_host(self._config, listener)) or binding.host,
             "client": client_properties(self._config, listener),
+            "address_for_users": address_for_users(self._config, listener),
             "advertised": [
                 (each.host, each.port)
                 for each in self._config.advertised_listeners

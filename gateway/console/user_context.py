@@ -31,7 +31,7 @@ class ConsoleConfig(NamedTuple):
     """The same for all users."""
 
     bootstrap: str
-    """The cluster's address, as the user gave it."""
+    """The cluster's address for the console's users."""
     is_read_only: bool = False
     has_sessions: bool = False
     """Whether users log in, and so can log out."""

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from config.definition import ConfigError
-from config.gateway import client_properties, listener_for, protocols_of, service_bindings
+from config.gateway import address_for_users, client_properties, listener_for, protocols_of, service_bindings
 from config.node_config import NodeConfig
 from config.properties import load_node_config
 from config.services import CONSOLE_PORTS
@@ -66,6 +66,15 @@ def clients_of(config: NodeConfig) -> dict[str, dict[str, str]]:
         offer.name: listener_for(config, config.listeners, protocols_of(offer)) for offer in service_bindings(config)
     }
     return {name: client_properties(config, listener) for name, listener in found.items() if listener}
+
+
+@pytest.mark.parametrize(
+    ("overrides", "address"), [(SECURED, "localhost:1"), (("listeners=PLAINTEXT://127.0.0.1:9192",), "127.0.0.1:9192")]
+)
+def test_the_console_shows_the_address_for_clients_instead_of_the_inter_broker_listener(overrides, address):
+    config = load_node_config(overrides=[*overrides, "console.port=0"]).config
+    listener = listener_for(config, config.listeners, protocols_of(next(service_bindings(config))))
+    assert address_for_users(config, listener) == address
 
 
 def test_users_log_in_on_the_client_listener() -> None:
