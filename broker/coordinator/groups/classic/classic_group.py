@@ -24,7 +24,7 @@ from broker.coordinator.groups.classic.members import (
     CONSUMER_PROTOCOL_TYPE,
     ClassicMember,
     JoinReply,
-    Protocols,
+    MemberSettings,
     SyncReply,
     subscribed_topics,
     validates_positions,
@@ -81,6 +81,9 @@ class ClassicGroup:
     awaiting_join_count: int = 0
     pending_join_members: dict[str, None] = field(default_factory=dict)
     """Ids that were given out with MEMBER_ID_REQUIRED and have not joined yet, in order."""
+    waiting_joins: dict[int, tuple[str, JoinReply]] = field(default_factory=dict)
+    """The member ids and replies of the requests that wait for the members' protocols (waiting_joins.py)."""
+    has_asked_for_protocols: bool = False
     pending_sync_members: dict[str, None] = field(default_factory=dict)
     assigned_generation: int = -1
     """The generation whose assignment was last appended to the log, committed or not yet."""
@@ -122,6 +125,7 @@ class ClassicGroup:
                 protocol_type=value.protocol_type,
                 protocols=((value.protocol or "", stored.subscription),),
                 assignment=stored.assignment,
+                has_all_protocols=False,
             )
             group.members[member.member_id] = member
             group._count_supporter(member, 1)
@@ -154,7 +158,7 @@ class ClassicGroup:
 
     @property
     def has_all_members_joined(self) -> bool:
-        return not self.pending_join_members and self.awaiting_join_count == len(self.members)
+        return not (self.pending_join_members or self.waiting_joins) and self.awaiting_join_count == len(self.members)
 
     @property
     def is_rebalance_due(self) -> bool:
@@ -193,10 +197,10 @@ class ClassicGroup:
         return self.is_consumer_group and self.subscribed_topics is not None and self.state is GroupState.STABLE
 
     def retained_since_ms(self, commit_timestamp_ms: int) -> int:
-        """For all offsets it begins when the group became empty. In a group that never had members, it begins for each
-        offset with its commit."""
+        """Returns when an offset's retention time began: at its commit, or when the group became empty if that was
+        later. Kafka uses only the latter, and deletes the fresh commits of consumers that have moved to `assign`."""
         if self.is_empty and self.protocol_type is not None and self.current_state_timestamp_ms is not None:
-            return self.current_state_timestamp_ms
+            return max(commit_timestamp_ms, self.current_state_timestamp_ms)
         return commit_timestamp_ms
 
     def described(self) -> DescribeGroupsResponse.DescribedGroup:
@@ -311,6 +315,12 @@ class ClassicGroup:
 
     # ---- members
 
+    def find_sender(self, member_id: str, group_instance_id: str | None) -> ClassicMember | None:
+        """Returns the member that a JoinGroup comes from, or the static member that its sender replaces."""
+        if not member_id and group_instance_id is not None:
+            member_id = self.static_members.get(group_instance_id, "")
+        return self.members.get(member_id)
+
     def add(self, member: ClassicMember, awaiting_join: JoinReply | None) -> None:
         instance_id = member.group_instance_id
         if instance_id is not None:
@@ -338,19 +348,10 @@ class ClassicGroup:
         self.pending_join_members.pop(member_id, None)
         self.pending_sync_members.pop(member_id, None)
 
-    def update(
-        self,
-        member: ClassicMember,
-        protocols: Protocols,
-        rebalance_timeout_ms: int,
-        session_timeout_ms: int,
-        awaiting_join: JoinReply | None,
-    ) -> None:
+    def update(self, member: ClassicMember, settings: MemberSettings, awaiting_join: JoinReply | None) -> None:
         self._count_supporter(member, -1)
-        member.protocols = protocols
+        member.apply(settings)
         self._count_supporter(member, 1)
-        member.rebalance_timeout_ms = rebalance_timeout_ms
-        member.session_timeout_ms = session_timeout_ms
         self._park_join(member, awaiting_join)
 
     def _park_join(self, member: ClassicMember, reply: JoinReply | None) -> None:
@@ -442,9 +443,15 @@ class ClassicGroup:
 
     def fail_pending_requests(self, error: ErrorCode) -> None:
         """Answers all parked requests with an error."""
+        self.fail_waiting_joins(error)
         for member in self.members.values():
             self.respond_to_join(member, JoinGroupResponse(error_code=error, member_id=member.member_id))
             self.respond_to_sync(member, SyncGroupResponse(error_code=error))
+
+    def fail_waiting_joins(self, error: ErrorCode) -> None:
+        waiting, self.waiting_joins = self.waiting_joins, {}
+        for member_id, reply in waiting.values():
+            reply(JoinGroupResponse(error_code=error, member_id=member_id))
 
     def park_sync(self, member: ClassicMember, reply: SyncReply) -> None:
         self.respond_to_sync(member, SyncGroupResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS))

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator
 from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupState
 from broker.coordinator.groups.classic.membership import Membership
 from broker.coordinator.groups.classic.rebalances import ClassicRebalancer
+from broker.coordinator.groups.classic.waiting_joins import WaitingJoins
 from broker.coordinator.groups.counters import GroupCounters
 from broker.coordinator.groups.group import Groups
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
@@ -42,7 +43,8 @@ class ClassicGroups:
         self.member_epochs: dict[str, dict[str, int]] = {}
         """For each consumer group that is being downgraded: the epochs of its members."""
         self.rebalances = ClassicRebalancer(self.groups, settings, timers, counters, has_all_offsets)
-        self.membership = Membership(self.groups, all_groups, self.rebalances, topics, settings, new_id)
+        waiting = WaitingJoins(self.rebalances, timers)
+        self.membership = Membership(self.groups, all_groups, self.rebalances, waiting, topics, settings, new_id)
 
     # ---- the log
 

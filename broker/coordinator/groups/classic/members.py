@@ -13,7 +13,7 @@ from __future__ import annotations
 import struct
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import KW_ONLY, dataclass
-from typing import Final, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 
 from protocol.errors import DecodeError
 from protocol.messages.consumer_protocol import ConsumerProtocolAssignment, ConsumerProtocolSubscription
@@ -35,6 +35,17 @@ CONSUMER_PROTOCOL_TYPE: Final = "consumer"
 _VERSION: Final = struct.Struct(">h")
 
 
+class MemberSettings(NamedTuple):
+    """The settings of a member. Each JoinGroup has all of them, and replaces the earlier ones."""
+
+    client_id: str
+    client_host: str
+    rebalance_timeout_ms: int
+    session_timeout_ms: int
+    protocols: Protocols
+    has_all_protocols: bool = True
+
+
 @dataclass(slots=True, eq=False, repr=False)
 class ClassicMember:
     member_id: str
@@ -47,6 +58,8 @@ class ClassicMember:
     protocol_type: str
     protocols: Protocols
     assignment: bytes = NO_ASSIGNMENT
+    has_all_protocols: bool = True
+    """False for a member that was loaded from the log, which has only the group's protocol, until it rejoins."""
     awaiting_join: JoinReply | None = None
     awaiting_sync: SyncReply | None = None
     is_new: bool = False
@@ -63,7 +76,24 @@ class ClassicMember:
             protocol_type=self.protocol_type,
             protocols=self.protocols,
             assignment=self.assignment,
+            has_all_protocols=self.has_all_protocols,
         )
+
+    @property
+    def settings(self) -> MemberSettings:
+        return MemberSettings(
+            self.client_id,
+            self.client_host,
+            self.rebalance_timeout_ms,
+            self.session_timeout_ms,
+            self.protocols,
+            self.has_all_protocols,
+        )
+
+    def apply(self, settings: MemberSettings) -> None:
+        self.client_id, self.client_host = settings.client_id, settings.client_host
+        self.rebalance_timeout_ms, self.session_timeout_ms = settings.rebalance_timeout_ms, settings.session_timeout_ms
+        self.protocols, self.has_all_protocols = settings.protocols, settings.has_all_protocols
 
     @property
     def is_static(self) -> bool:
@@ -98,6 +128,11 @@ class ClassicMember:
             member_metadata=b"" if protocol_name is None else self.metadata(protocol_name) or b"",
             member_assignment=self.assignment,
         )
+
+
+def shares_protocol(names: Iterable[str], others: Collection[Collection[str]]) -> bool:
+    """Whether one of a member's protocols is supported by all the other members."""
+    return any(all(name in each for each in others) for name in names)
 
 
 def validates_positions(metadata: bytes | None) -> bool:

@@ -11,6 +11,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Final
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupState
@@ -18,12 +19,20 @@ from broker.coordinator.groups.classic.members import (
     NO_ASSIGNMENT,
     ClassicMember,
     JoinReply,
+    MemberSettings,
     Protocols,
     SyncReply,
+    shares_protocol,
 )
 from broker.coordinator.groups.classic.rebalances import ClassicRebalancer
-from broker.coordinator.groups.classic.records import empty_group_record, group_metadata_record, replacement_record
+from broker.coordinator.groups.classic.records import (
+    empty_group_record,
+    group_metadata_record,
+    renaming_record,
+    replacement_record,
+)
 from broker.coordinator.groups.classic.static_members import find_outdated_assignment
+from broker.coordinator.groups.classic.waiting_joins import WaitingJoins
 from broker.coordinator.groups.group import ClientInfo, Groups
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
@@ -49,6 +58,7 @@ class Membership:
     _all_groups: Groups
     """Includes the groups of other types."""
     _rebalances: ClassicRebalancer
+    _waiting: WaitingJoins
     _topics: TopicMetadataCache
     _settings: GroupSettings
     _new_id: Callable[[], str]
@@ -68,10 +78,14 @@ class Membership:
             if member_id != UNKNOWN_MEMBER_ID:
                 return _refuse_join(reply, member_id, ErrorCode.UNKNOWN_MEMBER_ID)
             return self._join_new_group(client, request, reply, now_ms, [] if present is None else present.deletion())
-        if not self._has_capacity_for(group, member_id):
+        sender = group.find_sender(member_id, request.group_instance_id)
+        if not self._has_capacity_for(group, sender):
             group.remove(member_id)
             return _refuse_join(reply, UNKNOWN_MEMBER_ID, ErrorCode.GROUP_MAX_SIZE_REACHED)
-        if not group.supports(request.protocol_type, (each.name for each in request.protocols)):
+        is_compatible = _is_compatible(group, sender, request)
+        if is_compatible is None:
+            return self._waiting.add(group, member_id, reply, partial(self.join, client, request, reply), now_ms)
+        if not is_compatible:
             return _refuse_join(reply, member_id, ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
         if member_id == UNKNOWN_MEMBER_ID:
             return self._join_new_member(group, client, request, reply, now_ms)
@@ -112,9 +126,8 @@ class Membership:
             logger.info("group %s of a newer protocol has no members: it becomes a classic group", group.group_id)
         return CoordinatorResult(None, [*replaced, record], on_done=on_done)
 
-    def _has_capacity_for(self, group: ClassicGroup, member_id: str) -> bool:
+    def _has_capacity_for(self, group: ClassicGroup, member: ClassicMember | None) -> bool:
         size_max = self._settings.group_size_max
-        member = group.members.get(member_id)
         if group.is_empty:
             return True
         if group.state is GroupState.PREPARING_REBALANCE:
@@ -167,9 +180,35 @@ class Membership:
         # The member does not know its id yet, so it cannot send heartbeats. A client that gives up on a parked request
         # goes unnoticed and would return as an extra member, so the request itself times out.
         self._rebalances.start_session(group, member, self._settings.new_member_join_timeout_ms)
-        return self._rebalances.prepare_or_complete_join(
-            group, f"member {member_id} joins ({_reason(request)})", now_ms
-        )
+        return self._rebalance_with_new_id(group, member, f"member {member_id} joins ({_reason(request)})", now_ms)
+
+    def _rebalance_with_new_id(
+        self, group: ClassicGroup, member: ClassicMember, reason: str, now_ms: int
+    ) -> CoordinatorResult[None]:
+        """Starts or continues a rebalance for a member that has just been given an id.
+
+        If the log has a static member under its old id, the new one is stored before the member learns it. Otherwise a
+        coordinator that took over before the end of the rebalance would fence the member, as Kafka does."""
+        record = renaming_record(group, member, self._settings.group_value_version)
+        if record is None:
+            return self._rebalances.prepare_or_complete_join(group, reason, now_ms)
+        assert member.awaiting_join is not None
+        reply = member.awaiting_join
+        early: list[JoinGroupResponse] = []  # The response, if it is ready before the record is committed.
+        hold = member.awaiting_join = early.append
+        rebalance = self._rebalances.prepare_or_complete_join(group, reason, now_ms)
+        assert not rebalance.records, "only a group that becomes empty is recorded"
+
+        def on_done(error: ErrorCode, now_ms: int) -> None:
+            failure = JoinGroupResponse(error_code=append_error(error))
+            if member.awaiting_join is not hold:
+                reply(failure if error else early[0])
+                return
+            member.awaiting_join = reply
+            if error:
+                group.respond_to_join(member, failure)
+
+        return CoordinatorResult(None, [record], on_done=on_done)
 
     def _rejoin(
         self,
@@ -180,14 +219,17 @@ class Membership:
         reply: JoinReply,
         now_ms: int,
     ) -> CoordinatorResult[None]:
-        protocols = _protocols(request)
-        is_unchanged = protocols == member.protocols
+        settings = _settings_of(client, request)
+        is_unchanged = settings.protocols == member.protocols
+        if is_unchanged:
+            member.apply(settings)
         if group.state is GroupState.COMPLETING_REBALANCE and is_unchanged:
             # The response to the member's first JoinGroup may have been lost.
             reply(group.join_response(member.member_id))
             return NOTHING
         if group.state is GroupState.STABLE and is_unchanged and not group.is_leader(member.member_id):
             # Only a leader may ask for a rebalance with unchanged metadata. It may have seen that topics have changed.
+            self._rebalances.start_session(group, member)
             joined = group.join_response(member.member_id)
             return _when_committed(
                 group,
@@ -195,7 +237,7 @@ class Membership:
                     JoinGroupResponse(error_code=error, member_id=member.member_id) if error else joined
                 ),
             )
-        group.update(member, protocols, _rebalance_timeout_ms(client, request), request.session_timeout_ms, reply)
+        group.update(member, settings, reply)
         return self._rebalances.prepare_or_complete_join(
             group, f"member {member.member_id} rejoins ({_reason(request)})", now_ms
         )
@@ -215,21 +257,15 @@ class Membership:
         other member notices that, unless the assignment is outdated."""
         leader_before = group.leader_id
         member = group.replace_static(instance_id, old_id, new_id)
-        self._rebalances.start_session(group, member)
-        before = member.protocols, member.rebalance_timeout_ms, member.session_timeout_ms
-        protocols = _protocols(request)
+        before, settings = member.settings, _settings_of(client, request)
         if group.state is GroupState.STABLE and group.outdated_reason is None:
-            group.outdated_reason = find_outdated_assignment(group, member, protocols, self._topics.image)
-        group.update(member, protocols, _rebalance_timeout_ms(client, request), request.session_timeout_ms, reply)
+            group.outdated_reason = find_outdated_assignment(group, member, settings.protocols, self._topics.image)
+        group.update(member, settings, reply)
+        self._rebalances.start_session(group, member)
         reason = f"static member {instance_id} is back as {new_id} ({_reason(request)})"
-        if group.state is GroupState.COMPLETING_REBALANCE:
-            # The leader may be assigning to the old id at this moment.
-            return self._rebalances.prepare_rebalance(group, reason, now_ms)
-        if group.state is GroupState.PREPARING_REBALANCE:
-            return self._rebalances.maybe_complete_join(group, now_ms)
-        assert group.state is GroupState.STABLE
-        if group.select_protocol() != group.protocol_name:
-            return self._rebalances.prepare_or_complete_join(group, reason, now_ms)
+        # In the sync phase, the leader may be assigning to the old id at this moment.
+        if group.state is not GroupState.STABLE or group.select_protocol() != group.protocol_name:
+            return self._rebalance_with_new_id(group, member, reason, now_ms)
         generation_id = group.generation_id
 
         def on_done(error: ErrorCode, now_ms: int) -> None:
@@ -244,6 +280,7 @@ class Membership:
                 return  # A rebalance has begun, and will answer the member.
             elif group.outdated_reason is None:
                 group.respond_to_join(member, self._replaced_response(group, member, leader_before, client))
+                self._rebalances.start_session(group, member)
             else:
                 rebalance = self._rebalances.prepare_rebalance(group, f"{reason}, and {group.outdated_reason}", now_ms)
                 assert not rebalance.records, "only a group that becomes empty is recorded"
@@ -252,10 +289,10 @@ class Membership:
         return CoordinatorResult(None, [replacement_record(group, self._settings.group_value_version)], on_done=on_done)
 
     def _revert_replacement(
-        self, group: ClassicGroup, member: ClassicMember, old_id: str, before: tuple[Protocols, int, int]
+        self, group: ClassicGroup, member: ClassicMember, old_id: str, before: MemberSettings
     ) -> None:
         assert member.group_instance_id is not None
-        group.update(member, *before, None)
+        group.update(member, before, None)
         old = group.replace_static(member.group_instance_id, member.member_id, old_id)
         self._rebalances.start_session(group, old)
 
@@ -286,7 +323,9 @@ class Membership:
         self._rebalances.on_synced(group, member.member_id)
         if group.state is GroupState.STABLE:
             synced = SyncGroupResponse(
-                protocol_type=group.protocol_type, protocol_name=group.protocol_name, assignment=member.assignment
+                protocol_type=group.protocol_type,
+                protocol_name=request.protocol_name or group.protocol_name,
+                assignment=member.assignment,
             )
             return _when_committed(group, lambda error: reply(SyncGroupResponse(error_code=error) if error else synced))
         group.park_sync(member, reply)
@@ -297,7 +336,9 @@ class Membership:
     def _check_sync(self, group: ClassicGroup, request: SyncGroupRequest) -> None:
         group.check_member(request.member_id, request.group_instance_id)
         group.check_generation(request.member_id, request.generation_id)
-        if _differ(request.protocol_type, group.protocol_type) or _differ(request.protocol_name, group.protocol_name):
+        # A member that joined before a downgrade was told its own first protocol, not the one that the group has now.
+        is_other = _differ(request.protocol_name, group.protocol_name) and request.member_id not in group.member_epochs
+        if is_other or _differ(request.protocol_type, group.protocol_type):
             raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
 
     def _record_assignment(self, group: ClassicGroup, request: SyncGroupRequest) -> CoordinatorResult[None]:
@@ -390,6 +431,21 @@ class Membership:
         return ErrorCode.NONE
 
 
+def _is_compatible(group: ClassicGroup, sender: ClassicMember | None, request: JoinGroupRequest) -> bool | None:
+    """Whether the request shares a protocol with all other members. None if that depends on unknown protocols.
+
+    The sender's earlier protocols do not count, because the request replaces them."""
+    names = [each.name for each in request.protocols]
+    if group.supports(request.protocol_type, names):
+        return True
+    if group.is_empty or request.protocol_type != group.protocol_type:
+        return False
+    others = [each for each in group.members.values() if each is not sender]
+    if shares_protocol(names, [each.protocol_names for each in others]):
+        return True
+    return None if shares_protocol(names, [each.protocol_names for each in others if each.has_all_protocols]) else False
+
+
 def _when_committed(group: ClassicGroup, reply: Callable[[ErrorCode], None]) -> CoordinatorResult[None]:
     """Replies once the generation that the group was found in is committed. After a failover it may not be yet: if this
     coordinator failed too, another one would give the same generation to other members. Kafka replies at once."""
@@ -413,6 +469,16 @@ def _static_response(group: ClassicGroup, member_id: str, leader_id: str | None)
         protocol_name=group.protocol_name,
         protocol_type=group.protocol_type,
         leader=leader_id or "",
+    )
+
+
+def _settings_of(client: ClientInfo, request: JoinGroupRequest) -> MemberSettings:
+    return MemberSettings(
+        client.client_id,
+        client.client_host,
+        _rebalance_timeout_ms(client, request),
+        request.session_timeout_ms,
+        _protocols(request),
     )
 
 

@@ -187,6 +187,7 @@ class ClassicRebalancer:
         self._timers.cancel(_join_key(group.group_id))
         self._timers.cancel(_resets_key(group.group_id))
         group.awaits_resets = False
+        group.fail_waiting_joins(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
         self._remove_absent(group)
         if not group.elect_joined_leader() and group.members:
             # Only static members are left, and none of them has rejoined. They will, or their sessions end.

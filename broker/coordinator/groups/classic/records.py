@@ -5,7 +5,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from msgspec.structs import replace
+
 from broker.coordinator.groups.classic.classic_group import ClassicGroup
+from broker.coordinator.groups.classic.members import ClassicMember
 from protocol.coordinator.group import GroupMetadataKey, GroupMetadataValue
 from protocol.coordinator.serde import CoordinatorRecord
 
@@ -51,6 +54,23 @@ def replacement_record(group: ClassicGroup, version: int) -> CoordinatorRecord:
             if member.group_instance_id is not None:
                 member.subscription = stored.get(member.group_instance_id, member.subscription)
     return record
+
+
+def renaming_record(group: ClassicGroup, member: ClassicMember, version: int) -> CoordinatorRecord | None:
+    """Makes the last stored generation's record again, with the new id of a static member. Returns None if that
+    generation does not have the member's instance id."""
+    stored, instance_id = group.stored, member.group_instance_id
+    if stored is None or instance_id is None:
+        return None
+    old = next((each for each in stored.members if each.group_instance_id == instance_id), None)
+    if old is None:
+        return None
+    value = replace(
+        stored,
+        leader=member.member_id if stored.leader == old.member_id else stored.leader,
+        members=[replace(each, member_id=member.member_id) if each is old else each for each in stored.members],
+    )
+    return CoordinatorRecord(GroupMetadataKey(group=group.group_id), value, version)
 
 
 def empty_group_record(group: ClassicGroup, version: int) -> CoordinatorRecord:

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 from msgspec.structs import replace
 
-from broker.coordinator.groups.classic.members import CONSUMER_PROTOCOL_TYPE, JoinReply, SyncReply
+from broker.coordinator.groups.classic.members import CONSUMER_PROTOCOL_TYPE, JoinReply, SyncReply, shares_protocol
 from broker.coordinator.groups.classic.membership import MEMBER_ID_REQUIRED_VERSION
 from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
 from broker.coordinator.groups.consumer.members import ClassicMemberMetadata, ConsumerMember
@@ -68,10 +68,27 @@ class ClassicMembers:
         if not (self._settings.may_upgrade or self._settings.may_downgrade):
             raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
         group.check_max_size(request.member_id, request.group_instance_id, self._settings.consumer_group_size_max)
-        names = [each.name for each in request.protocols]
-        is_common = any(group.classic_protocols.get(name, 0) == group.classic_count for name in names)
-        if request.protocol_type != CONSUMER_PROTOCOL_TYPE or not is_common:
+        if request.protocol_type != CONSUMER_PROTOCOL_TYPE:
             raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
+        self._check_protocols(group, request)
+
+    def _check_protocols(self, group: ConsumerGroup, request: JoinGroupRequest) -> None:
+        """Raises ApiError unless the request shares a protocol with all other classic members, as a downgrade needs.
+
+        The error is retriable if that depends on protocols that are not known. Those members are told to rejoin."""
+        names = [each.name for each in request.protocols]
+        if any(group.classic_protocols.get(name, 0) == group.classic_count for name in names):
+            return
+        sender_id = request.member_id or group.static_members.get(request.group_instance_id or "")
+        others = [each for each in group.members.values() if each.classic is not None and each.member_id != sender_id]
+        if shares_protocol(names, [each.classic_protocol_names for each in others]):
+            return
+        if not shares_protocol(
+            names, [each.classic_protocol_names for each in filter(group.has_all_protocols, others)]
+        ):
+            raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
+        group.asks_for_protocols = True
+        raise ApiError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
 
     def _join(
         self,
@@ -92,11 +109,12 @@ class ClassicMembers:
         after = replace(
             before,
             instance_id=request.group_instance_id or before.instance_id,
-            rack_id=subscription.rack_id or before.rack_id,
+            rack_id=subscription.rack_id or None,
             client_id=client.client_id,
             client_host=client.client_host,
             topics=frozenset(subscription.topics),
             pattern="",
+            assignor=None,
             rebalance_timeout_ms=request.session_timeout_ms if timeout_ms == -1 else timeout_ms,
             classic=ClassicMemberMetadata(
                 request.session_timeout_ms, tuple((each.name, each.metadata) for each in request.protocols)
@@ -115,6 +133,8 @@ class ClassicMembers:
             if error:
                 reply(JoinGroupResponse(error_code=append_error(error)))
                 return
+            if member_id in group.members:
+                group.with_all_protocols.add(member_id)
             self._sessions.prolong(group.group_id, member)
             self._sessions.await_sync(group.group_id, member)
             reply(response)
@@ -167,12 +187,9 @@ class ClassicMembers:
         group = self._groups[request.group_id]
         try:
             member = self._classic_member(group, request.member_id, request.group_instance_id, request.generation_id)
-            assert member.classic is not None
-            protocol_name = member.classic.protocols[0][0]
-            if request.protocol_type not in (None, CONSUMER_PROTOCOL_TYPE) or request.protocol_name not in (
-                None,
-                protocol_name,
-            ):
+            # A member that joined before the upgrade names the classic group's protocol, which need not be its first.
+            is_known = request.protocol_name in (None, *member.classic_protocol_names)
+            if not is_known or request.protocol_type not in (None, CONSUMER_PROTOCOL_TYPE):
                 raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
             if group.assignment_epoch > member.epoch and member.state is not MemberState.UNREVOKED_PARTITIONS:
                 self._sessions.await_join(group.group_id, member)
@@ -200,7 +217,8 @@ class ClassicMembers:
         group = self._groups[request.group_id]
         member = self._classic_member(group, request.member_id, request.group_instance_id, request.generation_id)
         self._sessions.prolong(group.group_id, member)
-        if not (_is_rebalancing(group, member) or self._needs_assignment(group)):
+        is_asked = group.asks_for_protocols and not group.has_all_protocols(member)
+        if not (is_asked or _is_rebalancing(group, member) or self._needs_assignment(group)):
             return CoordinatorResult(HeartbeatResponse(), saw=())
         self._sessions.await_join(group.group_id, member)
         return CoordinatorResult(HeartbeatResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS), saw=())

@@ -54,6 +54,10 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         self.classic_count = 0
         """The number of members that use the classic protocol."""
         self.classic_protocols = ReferenceCounts()
+        self.with_all_protocols: set[str] = set()
+        """The classic members whose protocols this coordinator has seen in a JoinGroup. Not stored."""
+        self.asks_for_protocols = False
+        """Whether the classic members that may have more protocols than are stored must rejoin. Not stored."""
         self.has_partition_metadata = False
         """Whether there is a record of the topics, as Apache Kafka before 4.1 has written it."""
         self.resetting_until_ms: dict[str, int] = {}
@@ -77,6 +81,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         member = self.members.pop(member_id, None)
         if member is None:
             return
+        self.with_all_protocols.discard(member_id)
         self._count(member, None)
         self._release(member)
         self._note_instance_id(member, None)
@@ -144,6 +149,11 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         if not member.pattern:
             return member.topics
         return member.topics | self.patterns.get(member.pattern, NOT_RESOLVED).topics
+
+    def has_all_protocols(self, member: ConsumerMember) -> bool:
+        """Whether all protocols of a classic member are known. If its classic group was loaded from the log before the
+        upgrade, it may have only the one that this group had chosen."""
+        return len(member.classic_protocol_names) != 1 or member.member_id in self.with_all_protocols
 
     def preferred_assignor(self, default: str) -> str:
         """Returns the assignor that most members ask for."""

@@ -11,8 +11,9 @@ allows them. Counterparts: fromClassicGroup of ConsumerGroup, fromConsumerGroup 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping
+from typing import Final
 
-from broker.coordinator.groups.classic.classic_group import ClassicGroup
+from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupState
 from broker.coordinator.groups.classic.members import CONSUMER_PROTOCOL_TYPE, ClassicMember
 from broker.coordinator.groups.classic.records import group_metadata_record
 from broker.coordinator.groups.consumer import records
@@ -28,6 +29,11 @@ from protocol.ids import Uuid
 from protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from protocol.messages.consumer_protocol import ConsumerProtocolAssignment, ConsumerProtocolSubscription
 from protocol.versioned import decode_versioned, encode_versioned
+
+BUILT_IN_ASSIGNORS: Final = frozenset({"range", "roundrobin", "sticky", "cooperative-sticky"})
+"""The assignors that work without the user data of their assignments, which an upgrade drops."""
+OUTDATED_HASH: Final = 0
+"""Differs from the hash of any existing topics, so the group gets a new epoch and a new assignment."""
 
 # ---- from classic to consumer
 
@@ -73,8 +79,23 @@ def upgrade_group(
                 classic=ClassicMemberMetadata(member.session_timeout_ms, member.protocols),
             )
         )
-    result.metadata_hash = result.hash_of(result.topics, topics)
+    is_current = group.state is GroupState.STABLE and _is_complete(result, topics)
+    result.metadata_hash = result.hash_of(result.topics, topics) if is_current else OUTDATED_HASH
     return result
+
+
+def _is_complete(group: ConsumerGroup, topics: TopicMetadataCache) -> bool:
+    """Whether each subscribed partition is assigned to a member that subscribes to it.
+
+    Kafka assumes so. But a static member that changes its protocol begins no epoch, so a partition that was added
+    shortly before would stay unread."""
+    read: dict[Uuid, set[int]] = {}
+    for member in group.members.values():
+        for topic_id, partitions in member.assigned.items():
+            if topics.name_of(topic_id) in member.topics:
+                read.setdefault(topic_id, set()).update(partitions)
+    subscribed = filter(None, map(topics.image.by_name.get, group.topics))
+    return all(topic.partitions.keys() <= read.get(topic.id, set()) for topic in subscribed)
 
 
 def _read_member(
@@ -85,7 +106,7 @@ def _read_member(
     if not member.assignment:
         return subscription, NOTHING_ASSIGNED
     assignment, _ = decode_versioned(ConsumerProtocolAssignment, member.assignment, allow_newer=True)
-    if assignment.user_data:
+    if assignment.user_data and group.protocol_name not in BUILT_IN_ASSIGNORS:
         # The data would be lost. Kafka's own tests compare this response word by word.
         raise ApiError(
             ErrorCode.GROUP_ID_NOT_FOUND,

@@ -54,7 +54,7 @@ async def test_offsets_outlast_a_clock_that_is_wrong_for_a_while() -> None:
     assert bench.offsets() == {}
 
 
-async def test_offsets_of_an_empty_group_expire_together_a_week_after_the_last_member() -> None:
+async def test_offsets_of_an_empty_group_expire_a_week_after_the_last_member_or_their_commit() -> None:
     bench = await started()
     (member_id,), generation_id = bench.stable(protocols=consumer("t"))
     bench.commit({T0: 1}, member_id, generation_id)
@@ -68,6 +68,8 @@ async def test_offsets_of_an_empty_group_expire_together_a_week_after_the_last_m
     assert bench.offsets() == {T0: 1, U0: 2, T1: 3}
     await bench.fail_over()
     bench.time.pass_ms(3 * CHECK_MS)
+    assert bench.offsets() == {T1: 3}
+    bench.time.pass_ms(WEEK_MS - CHECK_MS)
     assert bench.offsets() == {}
     assert bench.shard.classic.groups == {}
 

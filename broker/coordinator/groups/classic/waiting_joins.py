@@ -1,0 +1,56 @@
+"""Delays a JoinGroup until the coordinator knows whether its sender shares an assignor with the group.
+
+The log stores only the protocol that a group has chosen, not the others that each member supports. So after a reload, a
+member that lacks the chosen one may still be compatible. Apache Kafka rejects it with INCONSISTENT_GROUP_PROTOCOL,
+which is fatal for clients. Here the group rebalances, which makes the members send their protocols again. The sender
+stays outside the group until then, so it can never cause a running member to be rejected.
+"""
+
+from __future__ import annotations
+
+from itertools import count
+from typing import Final
+
+from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupState
+from broker.coordinator.groups.classic.members import JoinReply
+from broker.coordinator.groups.classic.rebalances import ClassicRebalancer
+from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers, TimedOperation
+from protocol.errors import ErrorCode
+from protocol.messages.join_group import JoinGroupResponse
+
+RETRY_MS: Final = 100
+WAITING_PER_GROUP_MAX: Final = 100
+
+
+class WaitingJoins:
+    """Parks such requests, and repeats them while the group's join phase waits for them."""
+
+    def __init__(self, rebalances: ClassicRebalancer, timers: ShardTimers) -> None:
+        self._rebalances = rebalances
+        self._timers = timers
+        self._numbers = count()
+
+    def add(
+        self, group: ClassicGroup, member_id: str, reply: JoinReply, join_again: TimedOperation, now_ms: int
+    ) -> CoordinatorResult[None]:
+        """Parks a request, or answers it with a retriable error if waiting would not help."""
+        is_joining = group.state is GroupState.PREPARING_REBALANCE
+        # A static member that has missed one rebalance would stall the next one too.
+        if (group.has_asked_for_protocols and not is_joining) or len(group.waiting_joins) >= WAITING_PER_GROUP_MAX:
+            reply(JoinGroupResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, member_id=member_id))
+            return NOTHING
+        number = next(self._numbers)
+        group.has_asked_for_protocols = True
+        group.waiting_joins[number] = member_id, reply
+
+        def retry(now_ms: int) -> CoordinatorResult[None]:
+            if group.waiting_joins.pop(number, None) is None:
+                return NOTHING  # It has been answered with an error.
+            result = join_again(now_ms)
+            return self._rebalances.maybe_complete_join(group, now_ms) if result is NOTHING else result
+
+        self._timers.schedule(("waiting-join", group.group_id, str(number)), RETRY_MS, retry)
+        if is_joining:
+            return NOTHING
+        reason = "a member wants to join with other assignors, and the coordinator must learn those of the group"
+        return self._rebalances.prepare_rebalance(group, reason, now_ms)
