@@ -5,7 +5,11 @@
     copartition group   Topics that are joined must have equally many partitions. Repartition topics among them adapt.
     changelog topic     It has a partition for each task of its subtopology.
 
-The numbers are exactly Apache Kafka's, because either program has to accept the topics that the other has created.
+The numbers are Apache Kafka's wherever it finds some, because either program has to accept the topics that the other
+has created. Kafka sizes a join of repartition topics by all repartition topics with a given number, even those that the
+join does not read. If those differ from each other or from the existing topics, it fails; here the join's own topics
+decide then, as with the classic protocol.
+
 Pure. Counterparts: InternalTopicManager, RepartitionTopics, CopartitionedTopicsEnforcer, ChangelogTopics.
 """
 
@@ -13,6 +17,7 @@ from __future__ import annotations
 
 from collections import ChainMap
 from collections.abc import Collection, Iterator, Mapping
+from contextlib import suppress
 from typing import Final, NamedTuple
 
 from broker.coordinator.groups.streams.statuses import Status, StatusCode, some_of
@@ -47,13 +52,16 @@ def layout_of(topology: Topology, existing: Mapping[str, int]) -> TopologyLayout
         return TopologyLayout(
             Status(StatusCode.MISSING_SOURCE_TOPICS, f"Source topics {some_of(missing)} are missing.")
         )
+    with suppress(_MismatchError):
+        return _layout(topology, existing, joins_follow_others=True)
     try:
-        return _layout(topology, existing)
+        return _layout(topology, existing, joins_follow_others=False)
     except _MismatchError as mismatch:
         return TopologyLayout(Status(StatusCode.INCORRECTLY_PARTITIONED_TOPICS, str(mismatch)))
 
 
-def _layout(topology: Topology, existing: Mapping[str, int]) -> TopologyLayout:
+def _layout(topology: Topology, existing: Mapping[str, int], *, joins_follow_others: bool) -> TopologyLayout:
+    """With `joins_follow_others`, fixed repartition topics also decide for the joins that do not read them."""
     subtopologies = topology.subtopologies.values()
     repartitioned = [topic for each in subtopologies for topic in each.repartition_source_topics]
     fixed = {topic.name: topic.partitions for topic in repartitioned if topic.partitions != UNDECIDED}
@@ -63,7 +71,8 @@ def _layout(topology: Topology, existing: Mapping[str, int]) -> TopologyLayout:
     counts = ChainMap(dict(existing), decided)
     internal = {topic.name for topic in repartitioned}
     for group in _copartition_groups(subtopologies):
-        decided.update(dict.fromkeys(group & internal, _common_count(group, internal, fixed, counts)))
+        relevant = fixed.keys() if joins_follow_others else fixed.keys() & group
+        decided.update(dict.fromkeys(group & internal, _common_count(group, internal, relevant, counts)))
     task_counts = {each.subtopology_id: _task_count(each, counts) for each in subtopologies}
     if (total := sum(task_counts.values())) > TASKS_MAX:
         raise invalid(f"The topology has {total} tasks; the limit is {TASKS_MAX}.")
@@ -110,7 +119,7 @@ def _copartition_groups(subtopologies: Collection[Subtopology]) -> Iterator[set[
 
 def _common_count(group: set[str], internal: set[str], fixed: Collection[str], counts: Mapping[str, int]) -> int:
     """Returns the number of partitions for the topics of a copartition group. Its source topics decide. If it has none,
-    the topology's fixed repartition topics decide, also outside the group, and else the widest topic does."""
+    the repartition topics in `fixed` decide, and else the widest topic does."""
     deciding = group - internal or fixed
     if not deciding:
         return max(counts[topic] for topic in group)

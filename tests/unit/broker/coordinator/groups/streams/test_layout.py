@@ -126,3 +126,37 @@ def test_a_topology_that_cannot_work_is_refused(subtopologies: list[Request.Subt
 def test_topics_that_no_application_may_use_are_refused(name: str) -> None:
     with pytest.raises(ApiError, match=name or "not valid"):
         check_names(["fine", name])
+
+
+def join_beside(*fixed: int) -> list[Request.Subtopology]:
+    """A join of two repartition topics, and other repartition topics with given numbers of partitions."""
+    others = {f"other{count}": count for count in fixed}
+    return [
+        subtopology("0", "five", writes=["r", "s", *others]),
+        subtopology("1", reads={"r": 0, "s": 0}, logs=["c"], is_join=True),
+        subtopology("2", reads=others),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("fixed", "existing", "count"),
+    [
+        pytest.param((3,), {}, 3, id="new topics get Kafka's number"),
+        pytest.param((3,), {"r": 3}, 3, id="Kafka has created some"),
+        pytest.param((3, 4), {}, 5, id="Kafka finds no number"),
+        pytest.param((3,), {"r": 5, "s": 5, "c": 5}, 5, id="the classic protocol has created them"),
+        pytest.param((3,), {"c": 5}, 5, id="only its changelog is left"),
+        pytest.param((3, 4), {"r": 3, "s": 3, "c": 3}, 3, id="Kafka has created them for an earlier topology"),
+    ],
+)
+def test_a_join_does_not_fail_because_of_topics_that_it_does_not_read(fixed, existing, count) -> None:
+    first = laid_out(join_beside(*fixed), **existing)
+    created = {each.name: each.num_partitions for each in first.to_create}
+    ready = laid_out(join_beside(*fixed), **existing, **created)
+    assert ready.problem is None and ready.partition_counts == first.partition_counts
+    assert [ready.partition_counts[name] for name in "rsc"] == [count] * 3
+
+
+def test_a_join_that_fails_by_itself_names_only_its_own_topics() -> None:
+    problem = laid_out(join_beside(3, 4), r=5, s=2).problem
+    assert problem.detail == "Existing topic s has different number of partitions: expected 5, found 2"
