@@ -456,6 +456,24 @@ DIFFERENCES: tuple[Difference, ...] = (
         here=is_(25),
     ),
     Difference(
+        "OffsetFetch",
+        "^$",
+        "^$",
+        "When a topic grows, a group that subscribes to it and has committed in it gets a commit at offset 0 in each "
+        "new partition. `barnabas.new.partitions.commit.enable=false` turns that off.",
+        "With Apache Kafka, `auto.offset.reset=latest` skips all records until the group finds the partition.",
+        unshown="no case adds partitions under a running group; tests/features/clients/test_added_partitions.py does",
+    ),
+    Difference(
+        "StreamsGroupHeartbeat",
+        "^$",
+        "^$",
+        "A join of repartition topics is sized by its own topics, if other repartition topics have given partition "
+        "counts that differ from each other or from the join's existing topics.",
+        "Apache Kafka assigns no tasks, and the application shuts down. It runs with the classic protocol.",
+        unshown="tests/unit/broker/coordinator/groups/streams/test_layout.py has such topologies",
+    ),
+    Difference(
         "StreamsGroupHeartbeat",
         "a_lost_answer|two_members_share",
         "_tasks$",
