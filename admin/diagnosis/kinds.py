@@ -362,6 +362,15 @@ REQUESTS_INVALID: Final = _declare(
     headline="an application's requests are refused",
     alerts="RefusedOrDropped",
 )
+MEMBER_REJECTED: Final = _declare(
+    "member-rejected",
+    Area.REFUSALS,
+    Urgency.SENT_NOTE,
+    "A group keeps rejecting a member because of its settings.",
+    impact=Impact.APPLICATION,
+    headline="a consumer cannot join its group",
+    alerts="RefusedOrDropped",
+)
 TRANSACTIONS_TIME_OUT: Final = _declare(
     "transactions-time-out",
     Area.REFUSALS,
@@ -870,6 +879,13 @@ DENIED_RECENTLY: Final = _declare(
     Area.REFUSALS,
     Urgency.NOTE,
     "A request was denied in the last ten minutes.",
+    why_no_alert="It is no problem yet.",
+)
+MEMBER_REJECTED_RECENTLY: Final = _declare(
+    "member-rejected-recently",
+    Area.REFUSALS,
+    Urgency.NOTE,
+    "A group rejected a member in the last ten minutes.",
     why_no_alert="It is no problem yet.",
 )
 TIERED_STORE_UNUSABLE: Final = _declare(

@@ -42,6 +42,7 @@ _RULES: Final = dict.fromkeys(RefusalKind, _Rule()) | {
     RefusalKind.EXPIRED: _Rule(kept_periods=1, must_repeat=False),
     RefusalKind.JOBS_FAILING: _Rule(count_min=10),
     RefusalKind.TRANSACTION_TIMEOUT: _Rule(kept_periods=1),  # Each deployment or outage may cause one.
+    RefusalKind.MEMBER: _Rule(kept_periods=1),  # Each deployment, or each run of an hourly job, may cause one.
 }
 
 
@@ -49,7 +50,8 @@ class _Row:
     def __init__(self, rule: _Rule, now_s: float) -> None:
         self._rule = rule
         self.count = self.size_bytes = 0
-        self.address = ""
+        self.address = self.detail = ""
+        self.grace_s = 0.0
         self.first_s = self.last_s = now_s
         self._burst_s = self._attempt_s = now_s
         self.working_s = -math.inf
@@ -71,6 +73,8 @@ class _Row:
         return now_s - self.last_s > self._rule.kept_periods * period_s
 
     def is_problem(self, now_s: float) -> bool:
+        if self.last_s - self.first_s < self.grace_s:
+            return False
         return self.count >= self._rule.count_min and (not self._rule.must_repeat or self._repeats(now_s))
 
     def _repeats(self, now_s: float) -> bool:
@@ -92,7 +96,17 @@ class RefusalTable:
     def period_s(self) -> float:
         return min(max(self._stuck_s(), BURST_PAUSE_S), PERIOD_S)
 
-    def add(self, key: RefusalKey, count: int = 1, *, address: str = "", size_bytes: int = 0) -> None:
+    def add(
+        self,
+        key: RefusalKey,
+        count: int = 1,
+        *,
+        address: str = "",
+        size_bytes: int = 0,
+        detail: str = "",
+        grace_s: float = 0.0,
+    ) -> None:
+        """Counts a refusal. It is no problem until it has been repeated `grace_s` after the first one."""
         key = _shorten(key)
         now_s = self._monotonic()
         row = self._rows[key.kind].get(key)
@@ -101,7 +115,7 @@ class RefusalTable:
         if row is None or row.is_outdated(now_s, self.period_s):
             row = self._rows[key.kind][key] = _Row(_RULES[key.kind], now_s)
         row.add(count, now_s)
-        row.address = address
+        row.address, row.detail, row.grace_s = address, _cut(detail), grace_s
         row.size_bytes = max(row.size_bytes, size_bytes)
 
     def _make_room(self, key: RefusalKey, now_s: float) -> bool:
@@ -119,12 +133,17 @@ class RefusalTable:
             return True
         return False
 
+    def is_problem(self, key: RefusalKey) -> bool:
+        row = self._rows[key.kind].get(_shorten(key))
+        return row is not None and row.is_problem(self._monotonic())
+
     def mark_client_working(self, key: RefusalKey) -> None:
         if (row := self._rows[key.kind].get(_shorten(key))) is not None:
             row.working_s = self._monotonic()
 
     def forget(self, key: RefusalKey) -> None:
-        self._rows[key.kind].pop(_shorten(key), None)
+        if rows := self._rows[key.kind]:
+            rows.pop(_shorten(key), None)
 
     def clear(self) -> None:
         for rows in self._rows.values():
@@ -147,6 +166,7 @@ class RefusalTable:
                     address=row.address,
                     size_bytes=row.size_bytes,
                     is_client_working=is_client_working,
+                    detail=row.detail,
                 )
 
 

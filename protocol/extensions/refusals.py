@@ -28,13 +28,14 @@ class RefusalKind(StrEnum):
     JOBS_FAILING = "jobs-failing"
     TRANSACTION_TIMEOUT = "transactions-time-out"
     EXPIRED = "records-expired"
+    MEMBER = "member-rejected"
 
 
 class RefusalKey(msgspec.Struct, frozen=True, omit_defaults=True):
     kind: RefusalKind
     principal: str = ""
     name: str = ""
-    """That of the topic, or of another `resource`."""
+    """That of the topic, or of another `resource`. With the kind MEMBER, the value of the rejected setting."""
     group: str = ""
     """The group that has lost records or jobs of the topic, or whose member is refused."""
     resource: ResourceType = ResourceType.TOPIC
@@ -46,6 +47,8 @@ class RefusalKey(msgspec.Struct, frozen=True, omit_defaults=True):
     """Why a request is invalid."""
     is_uncertain: bool = False
     """With the kind EXPIRED: whether consumers may have fetched the records before their deletion."""
+    cause: str = ""
+    """With the kind MEMBER: a `MemberCause` (member_refusals.py)."""
 
 
 class DenyAcl(msgspec.Struct, frozen=True):
@@ -71,3 +74,5 @@ class Refusal(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether the client only looks the name up, and writes or reads records without it."""
     scram_iterations: dict[str, int] | None = None
     """For a login, the user's iteration count in each mechanism. It is empty for a user of PLAIN, and None from 0.5."""
+    detail: str = ""
+    """For a member, what its setting conflicts with, or the coordinator's message."""

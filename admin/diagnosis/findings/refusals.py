@@ -21,10 +21,17 @@ from admin.revocation import ADMIN_USER, REGISTRY_USER
 from common.quantities import duration_text, pluralize
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
+from protocol.extensions.member_refusals import (
+    SESSION_TIMEOUT_REMEDY,
+    MemberCause,
+    explain_member_refusal,
+    find_member_cause,
+)
 from protocol.extensions.refusals import Refusal, RefusalKey, RefusalKind
 from protocol.sasl.scram import SCRAM_SHA_512
 
 RECENT_S: Final = 600
+REASONS_NAMED: Final = 3
 MEBIBYTE: Final = 2**20
 _INVALID_REQUESTS: Final = {
     ErrorCode.INVALID_RECORD: (
@@ -38,7 +45,7 @@ _INVALID_REQUESTS: Final = {
     ),
     ErrorCode.INVALID_SESSION_TIMEOUT: (
         "a consumer cannot join the group {group} with its session timeout",
-        "set its session.timeout.ms between the brokers' group.min.session.timeout.ms and group.max.session.timeout.ms",
+        SESSION_TIMEOUT_REMEDY,
     ),
     ErrorCode.INVALID_TRANSACTION_TIMEOUT: (
         "the producer with the transactional id {names} cannot start with its transaction timeout",
@@ -59,7 +66,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
         for each in broker.refusals or ():
             if each.key.kind is RefusalKind.CRASH and each.is_problem:
                 yield _describe_crashes(broker, each)
-            elif each.is_problem or (each.key.kind is RefusalKind.DENIAL and each.last_age_s < RECENT_S):
+            elif each.is_problem or (_has_note(each.key) and each.last_age_s < RECENT_S):
                 rows.append(each)
     # A client also sends its lookups to brokers that do not see it write or read.
     harmless = {each.key for each in rows if each.is_client_working}
@@ -72,6 +79,11 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
             "refused requests, dropped records and crashes are not checked, because only administrators may see them",
             "ask as a user who may alter the cluster (--command-config)",
         )
+
+
+def _has_note(key: RefusalKey) -> bool:
+    """Whether a single refusal is worth a note. A member is fenced whenever its successor starts before it stops."""
+    return key.kind is RefusalKind.DENIAL or find_member_cause(key) not in (None, MemberCause.INSTANCE_ID_FENCED)
 
 
 def _describe_crashes(broker: Broker, row: Refusal) -> Finding:
@@ -106,9 +118,13 @@ def describe_refusals(
             text, remedy = _describe_expired_offsets(alike, command)
         else:
             text, remedy = _DESCRIPTIONS[kind](alike, command)
-        is_only_recent = kind is RefusalKind.DENIAL and not any(each.is_problem for each in alike)
+        if not any(each.is_problem for each in alike):
+            if kind is RefusalKind.DENIAL:
+                found = kinds.DENIED_RECENTLY
+            elif find_member_cause(key) is not None:
+                found = kinds.MEMBER_REJECTED_RECENTLY
         yield Finding(
-            kinds.DENIED_RECENTLY if is_only_recent else found,
+            found,
             Severity.NOTE,
             f"{text}, last {duration_text(min(each.last_age_s for each in alike))} ago",
             remedy,
@@ -204,6 +220,18 @@ def _describe_invalid(rows: Sequence[Refusal], command: CommandFormatter) -> tup
     return f"{'; '.join(texts)}: it was refused {_count(rows)}", ".\nAlso ".join(remedies)
 
 
+def _describe_members(rows: Sequence[Refusal], command: CommandFormatter) -> tuple[str, str]:
+    explained = [explain_member_refusal(each.key, each.detail) for each in rows]
+    reasons, remedies = (list(dict.fromkeys(texts)) for texts in zip(*explained, strict=True))
+    addresses = sorted({each.address for each in rows if each.address})
+    member = f"a member at {some(addresses)}" if addresses else "a member"
+    return (
+        f"the group {rows[0].key.group} rejects {member}, because {'; '.join(reasons[:REASONS_NAMED])}: "
+        f"it was rejected {_count(rows)}",
+        ".\nAlso ".join(remedies),
+    )
+
+
 def _describe_dropped_jobs(rows: Sequence[Refusal], command: CommandFormatter) -> tuple[str, str]:
     group = rows[0].key.group
     topic = f"dlq.{rows[0].key.name}"
@@ -270,5 +298,6 @@ _DESCRIPTIONS: Final = {
     RefusalKind.JOBS_FAILING: _describe_failing_jobs,
     RefusalKind.TRANSACTION_TIMEOUT: _describe_timeouts,
     RefusalKind.EXPIRED: _describe_expired,
+    RefusalKind.MEMBER: _describe_members,
 }
 """Each returns a text and a remedy."""

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from broker.api.handlers.context import HandlerResult, RequestContext
-from broker.api.handlers.group_requests import client_of, with_offsets_topic
+from broker.api.handlers.group_requests import client_of, note_rejected_member, with_offsets_topic
+from broker.coordinator.groups.group import GroupType
 from broker.coordinator.runtime.results import ResultOrFuture
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode
@@ -14,7 +15,9 @@ from protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatReq
 
 def handle(request: ConsumerGroupHeartbeatRequest, context: RequestContext) -> HandlerResult:
     if not context.node.groups.settings.serves_consumer_protocol():
-        raise ApiError(ErrorCode.UNSUPPORTED_VERSION)
+        raise note_rejected_member(
+            context, request.group_id, GroupType.CONSUMER, ApiError(ErrorCode.UNSUPPORTED_VERSION)
+        )
     if context.node.authorizer is not None:
         context.require(Operation.READ, ResourceType.GROUP, request.group_id)
         if context.refused(Operation.DESCRIBE, ResourceType.TOPIC, request.subscribed_topic_names or (), str):

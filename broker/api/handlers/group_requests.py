@@ -6,7 +6,8 @@ from collections.abc import Callable, Coroutine
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from broker.api.handlers.context import RequestContext
-from broker.coordinator.groups.group import ClientInfo
+from broker.coordinator.groups.group import ClientInfo, GroupType
+from broker.coordinator.groups.member_refusals import Applicant
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC
 from protocol.errors import ApiError, ErrorCode
 from protocol.java_address import java_address
@@ -20,6 +21,13 @@ T = TypeVar("T")
 def client_of(context: RequestContext) -> ClientInfo:
     """Returns the client's identity. The address is in Java's format, as in DescribeGroups and the group log."""
     return ClientInfo(context.client_id or "", f"/{java_address(context.connection.client_host)}", context.api_version)
+
+
+def note_rejected_member(context: RequestContext, group_id: str, protocol: GroupType, error: ApiError) -> ApiError:
+    """Records an error that a handler gives to a joining member before the coordinator sees it, and returns it."""
+    applicant = Applicant(client_of(context), group_id, protocol.value, is_new=True)
+    context.node.groups.member_refusals.on_error(applicant, error)
+    return error
 
 
 def share_requests(context: RequestContext) -> ShareRequests:

@@ -3,7 +3,14 @@
 from __future__ import annotations
 
 from broker.api.handlers.context import HandlerResult, RequestContext
-from broker.api.handlers.group_requests import client_of, require_share_state_topic, share_requests, with_offsets_topic
+from broker.api.handlers.group_requests import (
+    client_of,
+    note_rejected_member,
+    require_share_state_topic,
+    share_requests,
+    with_offsets_topic,
+)
+from broker.coordinator.groups.group import GroupType
 from broker.coordinator.groups.modern.members import LEAVING_EPOCH
 from broker.coordinator.runtime.results import resolve
 from protocol.acls import Operation, ResourceType
@@ -13,7 +20,11 @@ from protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest, 
 
 
 def handle(request: ShareGroupHeartbeatRequest, context: RequestContext) -> HandlerResult:
-    requests = share_requests(context)
+    try:
+        requests = share_requests(context)
+    except ApiError as error:
+        note_rejected_member(context, request.group_id, GroupType.SHARE, error)
+        raise
     context.require(Operation.READ, ResourceType.GROUP, request.group_id)
     if context.refused(Operation.DESCRIBE, ResourceType.TOPIC, request.subscribed_topic_names or (), str):
         raise ApiError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)

@@ -8,7 +8,8 @@ KafkaApis.handleStreamsGroupHeartbeat.
 from __future__ import annotations
 
 from broker.api.handlers.context import HandlerResult, RequestContext
-from broker.api.handlers.group_requests import client_of, with_offsets_topic
+from broker.api.handlers.group_requests import client_of, note_rejected_member, with_offsets_topic
+from broker.coordinator.groups.group import GroupType
 from broker.coordinator.groups.streams.heartbeats import HeartbeatResult
 from broker.coordinator.groups.streams.statuses import StatusCode, some_of
 from broker.coordinator.groups.streams.topology import check_names, topics_named
@@ -20,13 +21,16 @@ from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatReque
 
 def handle(request: StreamsGroupHeartbeatRequest, context: RequestContext) -> HandlerResult:
     if not context.node.groups.settings.serves_streams_protocol():
-        raise ApiError(ErrorCode.UNSUPPORTED_VERSION)
+        raise note_rejected_member(
+            context, request.group_id, GroupType.STREAMS, ApiError(ErrorCode.UNSUPPORTED_VERSION)
+        )
     context.require(Operation.READ, ResourceType.GROUP, request.group_id)
     if request.topology is not None:
         names = topics_named(request.topology.subtopologies)
         try:
             check_names(names)
         except ApiError as error:  # The generic error response has no message.
+            note_rejected_member(context, request.group_id, GroupType.STREAMS, error)
             return StreamsGroupHeartbeatResponse(error_code=error.code, error_message=error.message)
         if context.refused(Operation.DESCRIBE, ResourceType.TOPIC, names, str):
             raise ApiError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)

@@ -9,9 +9,7 @@ from broker.coordinator.groups.group import ClientInfo
 from broker.coordinator.groups.group_shards import GroupShards
 from broker.coordinator.runtime.results import ResultOrFuture, result_or_future
 from broker.environment.deferred import Deferred
-from broker.environment.refusals import RefusalTable
 from protocol.errors import ErrorCode
-from protocol.extensions.refusals import RefusalKey, RefusalKind
 from protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
 from protocol.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse
@@ -21,9 +19,9 @@ NULLABLE_PROTOCOL_NAME_VERSION: Final = 7
 
 
 class ClassicRequests:
-    def __init__(self, shards: GroupShards, refusals: RefusalTable) -> None:
+    def __init__(self, shards: GroupShards) -> None:
         self._shards = shards
-        self._refusals = refusals
+        self._refusals = shards.member_refusals
 
     def join(self, client: ClientInfo, request: JoinGroupRequest) -> ResultOrFuture[JoinGroupResponse]:
         settings = self._shards.settings
@@ -32,7 +30,6 @@ class ClassicRequests:
             settings.min_session_timeout_ms <= request.session_timeout_ms <= settings.max_session_timeout_ms
         ):
             refusal = ErrorCode.INVALID_SESSION_TIMEOUT
-            self._refusals.add(RefusalKey(RefusalKind.INVALID, group=request.group_id, error=refusal))
         deferred = Deferred[JoinGroupResponse]()
 
         def reply(response: JoinGroupResponse) -> None:
@@ -40,6 +37,7 @@ class ClassicRequests:
                 response.protocol_name = response.protocol_name or ""
             else:
                 response.protocol_name = response.protocol_name or None
+            self._refusals.on_classic_join(client, request, response.error_code)
             deferred.give(response)
 
         if refusal:
@@ -58,16 +56,22 @@ class ClassicRequests:
         if refusal:
             return SyncGroupResponse(error_code=refusal)
         deferred = Deferred[SyncGroupResponse]()
+
+        def fail(error: ErrorCode, _: None) -> None:
+            if self._refusals.note_fencing(request, error):
+                deferred.give(SyncGroupResponse(error_code=operation_error(error)))
+
         self._shards.runtime.perform(
             self._shards.partition_for(request.group_id),
             "sync-group",
             lambda shard, now_ms: shard.classic_requests(request.group_id).sync(request, deferred.give, now_ms),
-            lambda error, _: deferred.give(SyncGroupResponse(error_code=operation_error(error))) if error else None,
+            fail,
         )
         return result_or_future(deferred)
 
     def heartbeat(self, request: HeartbeatRequest) -> ResultOrFuture[HeartbeatResponse]:
         def failed(error: ErrorCode) -> HeartbeatResponse:
+            self._refusals.note_fencing(request, error)
             # While the group is being loaded, its members count as alive.
             is_loading = error == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
             return HeartbeatResponse(error_code=ErrorCode.NONE if is_loading else error)

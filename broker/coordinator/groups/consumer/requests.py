@@ -9,6 +9,7 @@ from broker.coordinator.groups.consumer.pattern_search import Hidden
 from broker.coordinator.groups.group import ClientInfo
 from broker.coordinator.groups.group_shard import GroupShard
 from broker.coordinator.groups.group_shards import GroupShards
+from broker.coordinator.groups.member_refusals import Applicant
 from broker.coordinator.groups.modern.members import JOINING_EPOCH, STATIC_LEAVING_EPOCH
 from broker.coordinator.runtime.results import ResultOrFuture
 from broker.coordinator.runtime.shard import CoordinatorResult
@@ -35,12 +36,14 @@ class ConsumerRequests:
         try:
             self._check(client, request)
         except ApiError as error:
+            self._shards.member_refusals.on_error(_describe_applicant(client, request), error)
             return _error_response(error)
 
         def heartbeat(shard: GroupShard, now_ms: int) -> CoordinatorResult[ConsumerGroupHeartbeatResponse]:
             return shard.consumer.heartbeats.heartbeat(client, request, hidden, now_ms)
 
-        return self._shards.perform_or_refuse(request.group_id, "consumer-group-heartbeat", heartbeat, _error_response)
+        watched = self._shards.member_refusals.watch_heartbeat(_describe_applicant(client, request), heartbeat)
+        return self._shards.perform_or_refuse(request.group_id, "consumer-group-heartbeat", watched, _error_response)
 
     def _check(self, client: ClientInfo, request: ConsumerGroupHeartbeatRequest) -> None:
         """Raises ApiError for a request that is invalid regardless of its group."""
@@ -61,6 +64,11 @@ class ConsumerRequests:
             lambda shard, ids: shard.consumer.describe(ids),
             lambda ids, error: [DescribedGroup(group_id=each, error_code=error) for each in ids],
         )
+
+
+def _describe_applicant(client: ClientInfo, request: ConsumerGroupHeartbeatRequest) -> Applicant:
+    is_new = request.member_epoch == JOINING_EPOCH
+    return Applicant(client, request.group_id, "consumer", request.instance_id, request.server_assignor or "", is_new)
 
 
 def _validation_error(request: ConsumerGroupHeartbeatRequest, api_version: int) -> str | None:

@@ -16,6 +16,7 @@ from weakref import WeakValueDictionary
 from broker.coordinator.groups.group import ClientInfo
 from broker.coordinator.groups.group_shard import GroupShard
 from broker.coordinator.groups.group_shards import GroupShards
+from broker.coordinator.groups.member_refusals import Applicant
 from broker.coordinator.groups.modern.members import JOINING_EPOCH, LEAVING_EPOCH
 from broker.coordinator.groups.share import state_changes
 from broker.coordinator.groups.share.heartbeats import HeartbeatResult, heartbeat
@@ -56,9 +57,11 @@ class ShareRequests:
         group_id = request.group_id
         if not self._shards.is_active:
             return ShareGroupHeartbeatResponse(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE)
-        problem = _validation_error(request)
+        applicant, problem = _describe_applicant(client, request), _validation_error(request)
         if problem is not None:
-            return _error_response(ApiError(ErrorCode.INVALID_REQUEST, problem)).response
+            error = ApiError(ErrorCode.INVALID_REQUEST, problem)
+            self._shards.member_refusals.on_error(applicant, error)
+            return _error_response(error).response
 
         def operation(shard: GroupShard, now_ms: int) -> CoordinatorResult[HeartbeatResult]:
             return heartbeat(shard.share, client, request, now_ms)
@@ -68,7 +71,8 @@ class ShareRequests:
                 self.start_initializing(group_id)
             return result.response
 
-        result = self._shards.perform_or_refuse(group_id, "share-group-heartbeat", operation, _error_response)
+        watched = self._shards.member_refusals.watch_heartbeat(applicant, operation)
+        result = self._shards.perform_or_refuse(group_id, "share-group-heartbeat", watched, _error_response)
         return map_result(result, respond)
 
     def describe(self, group_ids: Sequence[str]) -> ResultOrFuture[list[DescribedGroup]]:
@@ -203,6 +207,10 @@ class ShareRequests:
 
 def _failures(results: Results) -> dict[Uuid, StateResult]:
     return {key.topic_id: result for key, result in results.items() if result.error}
+
+
+def _describe_applicant(client: ClientInfo, request: ShareGroupHeartbeatRequest) -> Applicant:
+    return Applicant(client, request.group_id, "share", is_new=request.member_epoch == JOINING_EPOCH)
 
 
 def _validation_error(request: ShareGroupHeartbeatRequest) -> str | None:

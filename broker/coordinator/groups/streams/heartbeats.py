@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup
 from broker.coordinator.groups.group import ClientInfo, Groups
+from broker.coordinator.groups.member_refusals import TOPOLOGY_UPDATE_MESSAGE
 from broker.coordinator.groups.modern.members import JOINING_EPOCH, STATIC_LEAVING_EPOCH
 from broker.coordinator.groups.modern.sessions import MemberSessions
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
@@ -222,7 +223,7 @@ def _topology(group: StreamsGroup, request: Request, new: list[CoordinatorRecord
         new.append(records.topology_record(group.group_id, sent.value))
         return sent
     if sent.epoch >= group.topology.epoch and not sent.is_same(group.topology):
-        raise ApiError(ErrorCode.INVALID_REQUEST, "Topology updates are not supported yet.")
+        raise ApiError(ErrorCode.INVALID_REQUEST, TOPOLOGY_UPDATE_MESSAGE)
     return group.topology
 
 

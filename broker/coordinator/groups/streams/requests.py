@@ -7,6 +7,8 @@ from collections.abc import Sequence
 from broker.coordinator.groups.group import ClientInfo
 from broker.coordinator.groups.group_shard import GroupShard
 from broker.coordinator.groups.group_shards import GroupShards
+from broker.coordinator.groups.member_refusals import Applicant
+from broker.coordinator.groups.modern.members import JOINING_EPOCH
 from broker.coordinator.groups.streams.description import DescribedGroup
 from broker.coordinator.groups.streams.heartbeats import HeartbeatResult
 from broker.coordinator.groups.streams.reports import check_request
@@ -23,15 +25,18 @@ class StreamsRequests:
     def heartbeat(self, client: ClientInfo, request: StreamsGroupHeartbeatRequest) -> ResultOrFuture[HeartbeatResult]:
         if not self._shards.is_active:
             return _error_response(ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE))
+        applicant = _describe_applicant(client, request)
         try:
             check_request(request)
         except ApiError as error:
+            self._shards.member_refusals.on_error(applicant, error)
             return _error_response(error)
 
         def heartbeat(shard: GroupShard, now_ms: int) -> CoordinatorResult[HeartbeatResult]:
             return shard.streams.kind.heartbeats.heartbeat(client, request, now_ms)
 
-        return self._shards.perform_or_refuse(request.group_id, "streams-group-heartbeat", heartbeat, _error_response)
+        watched = self._shards.member_refusals.watch_heartbeat(applicant, heartbeat)
+        return self._shards.perform_or_refuse(request.group_id, "streams-group-heartbeat", watched, _error_response)
 
     def describe(self, group_ids: Sequence[str]) -> ResultOrFuture[list[DescribedGroup]]:
         return self._shards.perform_by_partition(
@@ -40,6 +45,11 @@ class StreamsRequests:
             lambda shard, ids: shard.streams.kind.describe(ids),
             lambda ids, error: [DescribedGroup(group_id=each, error_code=error) for each in ids],
         )
+
+
+def _describe_applicant(client: ClientInfo, request: StreamsGroupHeartbeatRequest) -> Applicant:
+    is_new = request.member_epoch == JOINING_EPOCH
+    return Applicant(client, request.group_id, "streams", request.instance_id, is_new=is_new)
 
 
 def _error_response(error: ApiError) -> HeartbeatResult:

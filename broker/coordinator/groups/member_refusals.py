@@ -1,0 +1,242 @@
+"""Records the members that a group rejects because of a setting, in the node's log and in its table of refusals.
+
+Errors that clients handle by themselves, such as MEMBER_ID_REQUIRED, UNKNOWN_MEMBER_ID and NOT_COORDINATOR, are not
+recorded. Neither may a restart cause an alarm: a new process often conflicts with its predecessor, until that one's
+session has timed out. So such a conflict becomes a problem only if it lasts longer than the sessions of the group's
+members, and it is forgotten once a member with the same settings is admitted.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, TypeVar, cast
+
+from broker.coordinator.groups.classic.classic_group import ClassicGroup
+from broker.coordinator.groups.classic.members import CONSUMER_PROTOCOL_TYPE
+from broker.coordinator.groups.group import ClientInfo, Group, GroupType
+from broker.coordinator.groups.settings import GroupSettings
+from broker.environment.environment import Clock
+from broker.environment.refusals import RefusalTable
+from common.log_throttle import LogThrottle
+from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.member_refusals import MemberCause, explain_member_refusal
+from protocol.extensions.refusals import NAME_CHARACTERS_MAX, RefusalKey, RefusalKind
+from protocol.messages.join_group import JoinGroupRequest
+
+if TYPE_CHECKING:
+    from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
+    from broker.coordinator.groups.group_shard import GroupShard
+    from broker.coordinator.runtime.shard import CoordinatorResult
+    from broker.coordinator.runtime.shard_context import Operation
+
+logger = logging.getLogger(__name__)
+
+T = TypeVar("T")
+
+LOG_PERIOD_S: Final = 60.0
+TOPOLOGY_UPDATE_MESSAGE: Final = "Topology updates are not supported yet."
+"""Apache Kafka's message, which has no error code of its own."""
+
+_CONFLICTS: Final = frozenset(
+    {
+        MemberCause.NO_COMMON_ASSIGNOR,
+        MemberCause.OTHER_GROUP_TYPE,
+        MemberCause.UPGRADE_REFUSED,
+        MemberCause.INSTANCE_ID_IN_USE,
+        MemberCause.GROUP_FULL,
+    }
+)
+"""The causes that can end when other members time out."""
+_CAUSES_WITH_MESSAGE: Final = {
+    ErrorCode.INVALID_REGULAR_EXPRESSION: MemberCause.INVALID_PATTERN,
+    ErrorCode.STREAMS_INVALID_TOPOLOGY: MemberCause.INVALID_TOPOLOGY,
+    ErrorCode.STREAMS_INVALID_TOPOLOGY_EPOCH: MemberCause.INVALID_TOPOLOGY,
+    ErrorCode.INVALID_REQUEST: MemberCause.INVALID_REQUEST,
+}
+_SIZE_KEYS: Final = {
+    GroupType.CLASSIC: "group.max.size",
+    GroupType.CONSUMER: "group.consumer.max.size",
+    GroupType.SHARE: "group.share.max.size",
+    GroupType.STREAMS: "group.streams.max.size",
+}
+
+
+class _MemberRequest(Protocol):
+    group_id: str
+    group_instance_id: str | None
+
+
+class Applicant(NamedTuple):
+    """The sender of a request to a group, with the settings for which it may be rejected."""
+
+    client: ClientInfo | None
+    group_id: str
+    type: str = ""
+    """The protocol of a consumer, share or streams member, or the protocol type of a classic one."""
+    instance_id: str | None = None
+    assignors: str = ""
+    is_new: bool = False
+    """Whether it asks to become a member."""
+    is_classic: bool = False
+
+
+class MemberRefusals:
+    def __init__(
+        self, table: RefusalTable, settings: GroupSettings, clock: Clock, find_group: Callable[[str], Group | None]
+    ) -> None:
+        self._table = table
+        self._settings = settings
+        self._clock = clock
+        self._find_group = find_group
+        self._throttle = LogThrottle(LOG_PERIOD_S)
+
+    def on_classic_join(self, client: ClientInfo, request: JoinGroupRequest, error: int) -> None:
+        """Learns the result of a JoinGroup."""
+        if not error and request.member_id:
+            return
+        applicant = Applicant(
+            client,
+            request.group_id,
+            request.protocol_type,
+            request.group_instance_id,
+            assignors=", ".join(each.name for each in request.protocols),
+            is_new=not request.member_id,
+            is_classic=True,
+        )
+        if error in (ErrorCode.NONE, ErrorCode.MEMBER_ID_REQUIRED):
+            self.on_admitted(applicant)
+        else:
+            self.on_error(applicant, ApiError(ErrorCode(error)))
+
+    def note_fencing(self, request: _MemberRequest, error: ErrorCode) -> ErrorCode:
+        """Learns the error of a member's heartbeat, sync or commit, and returns it. Any of them may be the first to
+        tell a static member that another has replaced it."""
+        if error == ErrorCode.FENCED_INSTANCE_ID:
+            self.on_error(Applicant(None, request.group_id, instance_id=request.group_instance_id), ApiError(error))
+        return error
+
+    def watch_heartbeat(self, applicant: Applicant, heartbeat: Operation[GroupShard, T]) -> Operation[GroupShard, T]:
+        """Returns an operation that handles the heartbeat of a consumer, share or streams member, and learns its
+        result."""
+
+        def watched(shard: GroupShard, now_ms: int) -> CoordinatorResult[T]:
+            try:
+                result = heartbeat(shard, now_ms)
+            except ApiError as error:
+                self.on_error(applicant, error)
+                raise
+            if applicant.is_new:
+                self.on_admitted(applicant)
+            return result
+
+        return watched
+
+    def on_admitted(self, applicant: Applicant) -> None:
+        """Forgets the conflicts that this new member shows to be over."""
+        for cause in _CONFLICTS:
+            self._table.forget(_build_key(applicant, cause))
+
+    def on_error(self, applicant: Applicant, error: ApiError) -> None:
+        """Records the error that a member gets, if a setting has to change."""
+        group = self._find_group(applicant.group_id)
+        if (found := self._find_cause(applicant, error, group)) is None:
+            return
+        cause, detail = found
+        key, detail = _build_key(applicant, cause), detail[:NAME_CHARACTERS_MAX]
+        client = applicant.client
+        address = "" if client is None else client.client_host.removeprefix("/")
+        grace_s = self._find_session_ms(group) / 1000 if group is not None and cause in _CONFLICTS else 0.0
+        self._table.add(key, address=address, detail=detail, grace_s=grace_s)
+        level = logging.WARNING if self._table.is_problem(key) else logging.INFO
+        if self._throttle.is_due((key, level), self._clock.monotonic()):
+            member = "a member" if client is None else f"{client.client_id[:NAME_CHARACTERS_MAX]!r} at {address}"
+            reason, remedy = explain_member_refusal(key, detail)
+            logger.log(
+                level,
+                "group %s rejected %s with %s: %s. To fix it, %s",
+                key.group,
+                member,
+                error.code.name,
+                reason,
+                remedy,
+            )
+
+    def _find_cause(self, applicant: Applicant, error: ApiError, group: Group | None) -> tuple[MemberCause, str] | None:
+        """Returns the cause of an error with its detail, or None if the error is normal."""
+        message = error.message or ""
+        match error.code:
+            case ErrorCode.INVALID_SESSION_TIMEOUT:
+                return MemberCause.SESSION_TIMEOUT, ""
+            case ErrorCode.UNSUPPORTED_VERSION if applicant.is_new:
+                return MemberCause.PROTOCOL_DISABLED, ""
+            case ErrorCode.UNSUPPORTED_ASSIGNOR:
+                return MemberCause.UNKNOWN_ASSIGNOR, ", ".join(self._settings.consumer_assignors)
+            case ErrorCode.UNRELEASED_INSTANCE_ID:
+                return MemberCause.INSTANCE_ID_IN_USE, ""
+            case ErrorCode.FENCED_INSTANCE_ID:
+                return MemberCause.INSTANCE_ID_FENCED, ""
+            case ErrorCode.GROUP_MAX_SIZE_REACHED if group is not None:
+                return MemberCause.GROUP_FULL, _SIZE_KEYS[group.kind]
+            case ErrorCode.INCONSISTENT_GROUP_PROTOCOL if group is not None:
+                return _explain_inconsistency(applicant, group)
+            case ErrorCode.GROUP_ID_NOT_FOUND if group is not None and applicant.is_new:
+                if applicant.type == _name_type(group) == CONSUMER_PROTOCOL_TYPE:
+                    return MemberCause.UPGRADE_REFUSED, message
+                return MemberCause.OTHER_GROUP_TYPE, _name_type(group)
+            case ErrorCode.INVALID_REQUEST if message == TOPOLOGY_UPDATE_MESSAGE:
+                return MemberCause.TOPOLOGY_CHANGED, ""
+            case ErrorCode.INVALID_REQUEST if not applicant.is_new:
+                return None  # The member has joined with its settings, so they are not the cause.
+            case code if code in _CAUSES_WITH_MESSAGE:
+                return _CAUSES_WITH_MESSAGE[code], message
+        return None
+
+    def _find_session_ms(self, group: Group) -> int:
+        """Returns how long a member that has crashed can stay in the group."""
+        if isinstance(group, ClassicGroup):
+            return max((member.session_timeout_ms for member in group.members.values()), default=0)
+        if group.kind is GroupType.SHARE:
+            return self._settings.share_timings(group.group_id).session_timeout_ms
+        if group.kind is GroupType.STREAMS:
+            return self._settings.streams(group.group_id).timings.session_timeout_ms
+        classic = filter(None, (member.classic for member in cast("ConsumerGroup", group).members.values()))
+        own_ms = self._settings.timings(group.group_id).session_timeout_ms
+        return max([own_ms, *(each.session_timeout_ms for each in classic)])
+
+
+def _build_key(applicant: Applicant, cause: MemberCause) -> RefusalKey:
+    group_id = applicant.group_id[:NAME_CHARACTERS_MAX]
+    if cause is MemberCause.SESSION_TIMEOUT:
+        return RefusalKey(RefusalKind.INVALID, group=group_id, error=ErrorCode.INVALID_SESSION_TIMEOUT)
+    match cause:
+        case MemberCause.NO_COMMON_ASSIGNOR | MemberCause.UNKNOWN_ASSIGNOR:
+            name = applicant.assignors
+        case MemberCause.INSTANCE_ID_IN_USE | MemberCause.INSTANCE_ID_FENCED:
+            name = applicant.instance_id or ""
+        case MemberCause.UPGRADE_REFUSED:
+            name = "classic" if applicant.is_classic else applicant.type  # A classic member does not end it.
+        case _:
+            name = applicant.type
+    return RefusalKey(RefusalKind.MEMBER, name=name[:NAME_CHARACTERS_MAX], group=group_id, cause=cause.value)
+
+
+def _name_type(group: Group) -> str:
+    """Returns the counterpart of `Applicant.type`. A group that has only offsets belongs to consumers."""
+    return (group.protocol_type or CONSUMER_PROTOCOL_TYPE) if isinstance(group, ClassicGroup) else group.kind.value
+
+
+def _explain_inconsistency(applicant: Applicant, group: Group) -> tuple[MemberCause, str]:
+    """Returns why a classic member got INCONSISTENT_GROUP_PROTOCOL."""
+    if not (applicant.type and applicant.assignors):
+        return MemberCause.INVALID_REQUEST, "it names no protocol type, or no assignor"
+    if applicant.type != _name_type(group) or group.kind in (GroupType.SHARE, GroupType.STREAMS):
+        return MemberCause.OTHER_GROUP_TYPE, _name_type(group)
+    if isinstance(group, ClassicGroup):
+        supporters, count = dict(group.supporters), len(group.members)
+    else:
+        consumers = cast("ConsumerGroup", group)
+        supporters, count = consumers.classic_protocols, consumers.classic_count
+    if not count:
+        return MemberCause.INVALID_REQUEST, "its subscription cannot be read"
+    return MemberCause.NO_COMMON_ASSIGNOR, ", ".join(name for name, each in supporters.items() if each == count)
