@@ -107,6 +107,11 @@ class Member(NamedTuple):
     def name(self) -> str:
         return f"{self.client_id} at {self.host.removeprefix('/')}"
 
+    @property
+    def topics(self) -> set[str]:
+        """The topics in its subscription, its assignment and its target assignment."""
+        return {*self.subscribed, *(each.topic for each in (*self.assignment, *(self.target or ())))}
+
 
 class Group(NamedTuple):
     id: str

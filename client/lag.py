@@ -39,6 +39,24 @@ class PartitionLag(NamedTuple):
         return self.end - self.position.offset
 
 
+class TotalLag(NamedTuple):
+    records: int
+    """The sum over the partitions whose lag is known."""
+    is_whole: bool
+    """Whether that is the group's lag, and not just a lower bound."""
+
+
+def sum_lag(group: Group, partitions: Sequence[PartitionLag]) -> TotalLag:
+    """Adds up the result of `describe_full_lag`.
+
+    Without offsets or members, nothing shows which topics a group reads. Its lag is then unknown, not 0: its consumers
+    may have crashed before their first commit.
+    """
+    has_known_topics = bool(partitions) or group.other_protocol is not None
+    is_whole = has_known_topics and all(each.lag is not None for each in partitions)
+    return TotalLag(sum(max(each.lag or 0, 0) for each in partitions), is_whole)
+
+
 def describe_lag(client: Client, group: Group, reader: PartialReader | None = None) -> list[PartitionLag]:
     """Returns the rows of Kafka's command: the partitions of each member, largest assignment first, then unassigned
     partitions with a committed offset. With a `reader`, the ends of unavailable partitions are unknown."""
@@ -84,7 +102,4 @@ def _with_sharers(reach: Sequence[PartitionLag], members: Sequence[Member]) -> l
 def partitions_of(client: Client, group: Group, known: Collection[TopicPartition]) -> dict[TopicPartition, int | None]:
     """Returns all partitions, with their leaders, of a group's topics: those of the `known` partitions, and those in
     its members' assignments, target assignments and subscriptions."""
-    topics = {each.topic for each in known}
-    for member in group.members:
-        topics.update(member.subscribed, (each.topic for each in (*member.assignment, *(member.target or ()))))
-    return leaders(client, topics)
+    return leaders(client, {each.topic for each in known}.union(*(member.topics for member in group.members)))

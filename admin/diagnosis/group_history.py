@@ -99,9 +99,21 @@ def rebalances(records: Iterable[Record]) -> Iterator[Rebalance]:
             else:
                 left.append(known.pop(key.member_id, Member(key.member_id, key.member_id, "", None)))
         elif isinstance(key, _EPOCH_KEYS) and isinstance(value, _EPOCHS):
-            joined, left = changes.pop(key.group_id, ([], []))
+            joined, left = _without_restarts(*changes.pop(key.group_id, ([], [])))
             count, is_shared = len(members.get(key.group_id, {})), isinstance(key, ShareGroupMetadataKey)
             yield Rebalance(key.group_id, value.epoch, record.timestamp, joined, left, count, is_shared)
+
+
+def _without_restarts(joined: list[Member], left: list[Member]) -> tuple[list[Member], list[Member]]:
+    """Drops the restarts of static members. A restart replaces the member id, but causes no rebalance."""
+    joined, gone = list(joined), []
+    for member in left:
+        successors = (each for each in joined if each.instance_id == member.instance_id and each.id != member.id)
+        if member.instance_id is not None and (successor := next(successors, None)):
+            joined.remove(successor)
+        else:
+            gone.append(member)
+    return joined, gone
 
 
 def _classic(group: str, timestamp_ms: int, before: GroupMetadataValue | None, value: GroupMetadataValue) -> Rebalance:

@@ -1,7 +1,8 @@
 """Samples a cluster's offsets repeatedly, for `barnabas top` and the console. It uses only the Kafka protocol.
 
 A sample takes one request per leader for the end offsets, and one per coordinator for the group offsets. With many
-groups, each sample covers only some, to limit its cost. Metadata is refreshed every few samples and after a failure.
+groups, each sample covers only some, to limit its cost. Metadata and the groups' subscriptions are refreshed every few
+samples and after a failure.
 """
 
 from __future__ import annotations
@@ -16,10 +17,11 @@ from admin.diagnosis.rates import OffsetSample
 from admin.diagnosis.snapshot import Snapshot
 from client.client import Client
 from client.errors import ClientError, UnsupportedApiError, check
-from client.groups import SHARE
+from client.groups import DEAD, EMPTY, SHARE
 from client.offsets import LATEST, offsets_from
 from client.partial_reader import BROKER_TIMEOUT_S
 from client.share_groups import offsets_request, positions_in
+from client.subscriptions import Subscriptions, ask_subscriptions
 from protocol.ids import TopicPartition
 from protocol.messages.describe_share_group_offsets import DescribeShareGroupOffsetsResponse
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
@@ -49,6 +51,13 @@ class ClusterSampler:
         self._positions: dict[str, dict[TopicPartition, int]] = {}
         self._types: dict[str, str] = {}
         self._non_consumers: set[str] = set()
+        self._subscriptions: Subscriptions = {}
+        self._described: set[str] = set()
+        """The groups whose subscriptions were read since the last refresh."""
+        self._denied: set[str] = set()
+        """The groups with a topic that the user may not describe. Repeated denials would alarm the cluster's owner."""
+        self._unlisted: dict[int, str] = {}
+        """The brokers that did not list their groups in the last refresh, with the reason."""
         self._turn = 0
         self._timed_out: dict[int, tuple[float, ClientError]] = {}
         self.snapshot = Snapshot(taken_ms=0)
@@ -60,7 +69,7 @@ class ClusterSampler:
             self._refresh()
         self._samples_count += 1
         ends: dict[TopicPartition, int] = {}
-        silent: dict[int, str] = {}
+        silent = dict(self._unlisted)
         at_s = self._clock()
         for leader, wanted in self._leaders.items():
             try:
@@ -72,7 +81,8 @@ class ClusterSampler:
         if silent:
             self._samples_count = 0
         states = {group: state for group, (_, state) in self._groups.items()}
-        return OffsetSample(at_s, ends, dict(self._positions), states, silent, self._types, self._non_consumers)
+        positions, subscriptions = dict(self._positions), dict(self._subscriptions)
+        return OffsetSample(at_s, ends, positions, states, silent, self._types, self._non_consumers, subscriptions)
 
     def _ask(self, broker: int, request: Callable[[], T]) -> T:
         """Raises ClientError."""
@@ -99,19 +109,28 @@ class ClusterSampler:
                     leaders[each.leader][TopicPartition(topic.name, each.number)] = LATEST
         self._leaders = dict(leaders)
         groups: dict[str, tuple[int, str]] = {}
-        self._types, self._non_consumers = {}, set()
+        self._types, self._non_consumers, self._unlisted = {}, set(), {}
         for broker in self.snapshot.brokers:
             try:
                 told = self._ask(
                     broker.id, partial(self._client.ask, ListGroupsRequest(), ListGroupsResponse, broker.id)
                 )
-            except ClientError:
-                continue  # It is reported as unresponsive if it leads a partition.
+            except ClientError as error:
+                self._unlisted[broker.id] = str(error)
+                continue
             groups |= {each.group_id: (broker.id, each.group_state) for each in told.groups}
             self._types |= {each.group_id: each.group_type for each in told.groups}
             self._non_consumers |= {each.group_id for each in told.groups if each.protocol_type not in _READS_TOPICS}
         self._groups = groups
         self._positions = {group: each for group, each in self._positions.items() if group in groups}
+        self._subscriptions = {group: each for group, each in self._subscriptions.items() if self._has_consumers(group)}
+        self._denied &= self._subscriptions.keys()
+        self._described = set(self._denied)
+
+    def _has_consumers(self, group: str) -> bool:
+        return (
+            group in self._groups and self._groups[group][1] not in (EMPTY, DEAD) and group not in self._non_consumers
+        )
 
     def _read_positions(self, ends: Mapping[TopicPartition, int], silent: dict[int, str]) -> None:
         """Reads the offsets of the next batch of groups."""
@@ -133,8 +152,23 @@ class ClusterSampler:
                         self._positions |= self._ask(
                             broker, partial(_share_positions, self._client, broker, shared, ends)
                         )
+                    self._read_subscriptions(broker, groups)
                 except ClientError as error:
                     silent[broker] = str(error)
+
+    def _read_subscriptions(self, broker: int, groups: list[str]) -> None:
+        """Offsets alone do not show a topic in which the members have not committed yet. Raises ClientError."""
+        types = {
+            group: self._types[group]
+            for group in groups
+            if group in self._positions and group not in self._described and self._has_consumers(group)
+        }
+        if types:
+            self._subscriptions |= dict.fromkeys(types)
+            found = self._ask(broker, partial(ask_subscriptions, self._client, broker, types))
+            self._subscriptions |= found
+            self._denied.update(group for group, topics in found.items() if topics is None)
+            self._described.update(types)
 
 
 def _share_positions(

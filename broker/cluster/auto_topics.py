@@ -170,6 +170,10 @@ class AutoTopics:
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
+    def list_failures(self, names: Iterable[str]) -> dict[str, str]:
+        """Returns the reasons why `create_as_given` has last failed to create those of these topics."""
+        return {name: self._failures[name][1] for name in names if name in self._failures}
+
     def serves(self, name: str) -> bool:
         """Whether the topic exists and all components of this broker know it."""
         return self._topics is not None and name in self._topics.by_name

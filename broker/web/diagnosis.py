@@ -116,7 +116,9 @@ async def _groups(node: Node, slices: Slices) -> tuple[dict[str, dict[str, Any]]
                 found[group.group_id] = {"at_ms": at_ms, "reason": without_ids(reason)}
             problem = getattr(group, "problem", None)  # A node without streams groups does not import their class.
             if problem is not None and len(not_ready) < GROUPS_MAX:
-                not_ready[group.group_id] = problem.detail
+                failures = node.broker.services.auto_topics.list_failures(getattr(group, "missing_topics", ()))
+                causes = [f"; Creation failed: {name} ({reason})" for name, reason in islice(failures.items(), 1)]
+                not_ready[group.group_id] = "".join([problem.detail, *causes])
             await slices.pause()
     return found, not_ready
 

@@ -134,6 +134,8 @@ def _lag_text(row: Row) -> str:
         return str(row["lag"])
     partitions = row["partitions"]
     assert isinstance(partitions, list)
+    if not partitions:
+        return "unknown: no committed offsets"
     unknown = sum(each["lag"] is None for each in partitions)
     return f"at least {row['lag']}; not known in {pluralize(unknown, 'partition')}"
 
@@ -177,20 +179,20 @@ def _run_describe(options: argparse.Namespace) -> int:
 
 def _group_row(client: Client, name: str, reader: PartialReader) -> Row:
     from client.any_group import find_group
-    from client.lag import describe_full_lag
+    from client.lag import describe_full_lag, sum_lag
 
     group = find_group(client, name)
     if group is None:
-        raise UnknownNameError(f"There is no group {name} any more")
+        raise UnknownNameError(f"Group {name} no longer exists")
     reach = describe_full_lag(client, group, reader)
-    time_lag = describe_time_lag(client, group)
+    total, time_lag = sum_lag(group, reach), describe_time_lag(client, group)
     return {
         "group": name,
         "state": group.state,
         "assignor": group.assignor or None,
         "coordinator": f"{group.coordinator.id} ({group.coordinator.address})",
-        "lag": sum(each.lag or 0 for each in reach),
-        "lag_is_whole": all(each.lag is not None for each in reach),
+        "lag": total.records,
+        "lag_is_whole": total.is_whole,
         **progress_fields(time_lag),
         **_type_fields(group),
         "members": [_member_row(member) for member in group.members],

@@ -11,6 +11,7 @@ import time
 from contextlib import ExitStack, redirect_stderr, redirect_stdout
 from contextvars import ContextVar
 from queue import SimpleQueue
+from types import SimpleNamespace
 from typing import NamedTuple
 from unittest.mock import patch
 
@@ -29,16 +30,16 @@ class CommandResult(NamedTuple):
 
 
 class _CommandThread(threading.Thread):
-    def __init__(self, words):
+    def __init__(self, function):
         super().__init__(daemon=True)
-        self._words = words
+        self._function = function
         self._calls, self._results = SimpleQueue(), SimpleQueue()
         self._outcome = None
 
     def run(self):
         _is_in_command.set(True)
         try:
-            self._outcome = main(self._words)
+            self._outcome = self._function()
         except BaseException as error:
             self._outcome = error
         self._calls.put(None)
@@ -86,15 +87,37 @@ class _Socket:
     def recv(self, size):
         return self._wait(self._reader.read, size)
 
+    def fileno(self):
+        return id(self)
+
     def close(self):
         self._wait(self._writer.close)
+
+
+class _Poll(list):
+    """Reports every socket as readable, so that the reader waits for a response in `recv`, in virtual time."""
+
+    def register(self, descriptor, events):
+        self.append((descriptor, events))
+
+    def poll(self, timeout_ms):
+        if not self:
+            time.sleep(timeout_ms / 1000)
+        return self
 
 
 async def run_command(cluster, *words):
     """The command opens no real socket."""
     bootstrap = ",".join(f"{each.host}:{PORT}" for each in cluster.machines)
-    thread = _CommandThread([*map(str, words), "--json", "-b", bootstrap])
-    output, errors, real_monotonic = io.StringIO(), io.StringIO(), time.monotonic
+    output, errors = io.StringIO(), io.StringIO()
+    with patch("commands.clusters.main.prepare"), redirect_stdout(output), redirect_stderr(errors):
+        code = await run_blocking(cluster, lambda: main([*map(str, words), "--json", "-b", bootstrap]))
+    return CommandResult(code, [json.loads(each) for each in output.getvalue().splitlines()], errors.getvalue())
+
+
+async def run_blocking(cluster, function):
+    """Returns the result of a function whose `Client`s use the cluster's network and time."""
+    thread, real_monotonic = _CommandThread(function), time.monotonic
 
     def monotonic():
         return cluster.loop.now if _is_in_command.get() else real_monotonic()
@@ -109,12 +132,10 @@ async def run_command(cluster, *words):
             patch("client.connection.Connection.was_closed_while_idle", lambda self: self._socket._reader.at_eof()),
             patch("client.connection.read_tcp_info", return_value=None),
             patch("client.client.run_in_parallel", lambda jobs: [job() for job in jobs]),
+            patch("client.reader.run_in_parallel", lambda jobs: [job() for job in jobs]),
+            patch("client.reader.select", SimpleNamespace(poll=_Poll, POLLIN=1)),
             patch.dict(Client.__init__.__kwdefaults__, clock=monotonic, sleep=sleep),
             patch.multiple(time, monotonic=monotonic, sleep=sleep),
-            patch("commands.clusters.main.prepare"),
-            redirect_stdout(output),
-            redirect_stderr(errors),
         ):
             stack.enter_context(each)
-        code = await thread.serve()
-    return CommandResult(code, [json.loads(each) for each in output.getvalue().splitlines()], errors.getvalue())
+        return await thread.serve()

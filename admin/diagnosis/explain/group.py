@@ -1,9 +1,12 @@
-"""Explains a group: the cause of its last rebalance, the members that it waits for, and its lag."""
+"""Collects the facts for `explain group`: its last rebalance, the members that it waits for, and its lag.
+
+`group_sentences.py` puts them into words.
+"""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
@@ -11,10 +14,9 @@ from msgspec import UNSET, UnsetType
 
 from admin.dead_letters.topics import DeadLetterTopic
 from admin.diagnosis.explain import dead_letters, queue, streams
-from admin.diagnosis.finding import some
 from admin.diagnosis.group_history import Rebalance
 from admin.diagnosis.node_pages import NodePages
-from admin.diagnosis.unstable_groups import RESTLESS, recent_rebalances
+from admin.diagnosis.unstable_groups import recent_rebalances
 from client.advice import command
 from client.any_group import find_group
 from client.client import Client
@@ -22,17 +24,17 @@ from client.errors import ClientError, RefusedError
 from client.groups import CLASSIC, SHARE, STREAMS, Group, committed
 from client.lag import PartitionLag, describe_full_lag
 from client.offsets import LATEST, READ_COMMITTED, leaders, offsets_from
-from client.time_lag import age_text, describe_time_lag
-from common.quantities import duration_text, pluralize
+from client.time_lag import describe_time_lag
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, partition_for
-from protocol.extensions.group_lag import Progress, TimeLag
+from protocol.extensions.group_lag import TimeLag
 from protocol.ids import TopicPartition
 
 RECORDS: Final = 100_000
 BYTES_MAX: Final = 16 << 20
 """Only this much of the end of the group's `__consumer_offsets` partition is read."""
 SAMPLE_INTERVAL_S: Final = 1.0
-LAGGING_NAMED: Final = 5
+STOPPED_STATIC_EPOCH: Final = -2
+"""The epoch of a static member that has stopped, and whose partitions are reserved for its return (KIP-848)."""
 
 
 class Lag(msgspec.Struct, kw_only=True):
@@ -59,6 +61,14 @@ class Uncommitted(msgspec.Struct, kw_only=True):
     reader: str | None = None
 
 
+class MemberChange(msgspec.Struct, kw_only=True):
+    """A rebalance in which members joined or left."""
+
+    at_ms: int
+    joined: list[str]
+    left: list[str]
+
+
 class GroupFacts(msgspec.Struct, kw_only=True):
     group: str
     asked_ms: int
@@ -66,20 +76,28 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     coordinator: int
     members: list[str]
     is_simple: bool = False
-    """Whether it never had members, because its consumers assign partitions manually."""
+    """Whether it has only offsets, committed by a tool or by consumers that assign partitions manually."""
     waits_for: list[str] = []
     """The members that have not reached the target assignment. Classic groups do not report them."""
+    stopped: list[str] | UnsetType = UNSET
+    """The static members that have stopped. Classic groups do not report them."""
     rebalanced_ms: int | None = None
     generation: int | None = None
     joined: list[str] | None = None
     left: list[str] | None = None
+    last_change: MemberChange | UnsetType = UNSET
+    """It can precede the last rebalance: in a cooperative group, one new member causes two rebalances."""
     generations_seen: int = 0
     """The number of rebalances in the log since `seen_since_ms`."""
     seen_since_ms: int | None = None
     reason: str | None = None
     """The rebalance reason, which only a Barnabas coordinator reports."""
+    topics: list[str] = []
+    """The topics in which it has offsets, or to which its members subscribe."""
     lags: list[Lag] = []
     uncommitted: list[Uncommitted] = []
+    unavailable: list[str] | UnsetType = UNSET
+    """The partitions whose lag is unknown, because no leader has reported their offsets."""
     time: TimeLag | UnsetType = UNSET
     past_end: list[str] | UnsetType = UNSET
     """The partitions whose committed offset is greater than the end of their log."""
@@ -98,7 +116,7 @@ def collect_facts(client: Client, name: str, asked_ms: int, pages: NodePages) ->
     group = find_group(client, name)
     if group is None:
         raise ClientError(
-            f"There is no group {name}: it never existed, or its offsets have expired (`{command('group', 'list')}`)"
+            f"There is no group {name}: it never existed, was deleted, or has expired (`{command('group', 'list')}`)"
         )
     facts = GroupFacts(
         group=name,
@@ -110,10 +128,11 @@ def collect_facts(client: Client, name: str, asked_ms: int, pages: NodePages) ->
         waits_for=[
             each.name
             for each in group.members
-            if each.epoch is not None and group.epoch is not None and each.epoch < group.epoch
+            if each.epoch is not None and group.epoch is not None and 0 <= each.epoch < group.epoch
             # A share group never waits, and a streams group reports tasks instead.
             if group.type not in (SHARE, STREAMS)
         ],
+        stopped=[each.name for each in group.members if each.epoch == STOPPED_STATIC_EPOCH] or UNSET,
     )
     _add_rebalances(facts, _rebalances(client, name))
     page = pages.of(facts.coordinator)
@@ -133,7 +152,9 @@ def collect_facts(client: Client, name: str, asked_ms: int, pages: NodePages) ->
         facts.dead_letter_topic = dead_letters.collect_facts(client, group) or UNSET
     else:
         lags = describe_full_lag(client, group)
+        facts.topics = sorted({each.partition.topic for each in lags})
         facts.uncommitted = _uncommitted(lags)
+        facts.unavailable = [str(each.partition) for each in lags if _is_unavailable(each)] or UNSET
         facts.past_end = [str(each.partition) for each in lags if (each.lag or 0) < 0] or UNSET
         facts.unowned = _find_unowned(group, lags) or UNSET
         facts.lags = _lags(client, group)
@@ -166,6 +187,13 @@ def _add_rebalances(facts: GroupFacts, seen: Sequence[Rebalance]) -> None:
     facts.joined = None if last.joined is None else [str(each) for each in last.joined]
     facts.left = None if last.left is None else [str(each) for each in last.left]
     facts.generations_seen, facts.seen_since_ms = len(seen), seen[0].timestamp_ms
+    if change := next((each for each in reversed(seen) if each.joined or each.left), None):
+        joined, left = ([str(each) for each in members or ()] for members in (change.joined, change.left))
+        facts.last_change = MemberChange(at_ms=change.timestamp_ms, joined=joined, left=left)
+
+
+def _is_unavailable(lag: PartitionLag) -> bool:
+    return lag.end is None or (lag.position is None and lag.start is None)
 
 
 def _uncommitted(lags: Sequence[PartitionLag]) -> list[Uncommitted]:
@@ -215,125 +243,9 @@ def _lags(client: Client, group: Group) -> list[Lag]:
         for partition, position in positions.items()
         if ends.get(partition, position.offset) > position.offset or there.get(partition) is None
     ]
-    if group.is_simple or any(each.reader for each in lags):
+    if lags:  # Consumers that use assign() commit without being members.
         time.sleep(SAMPLE_INTERVAL_S)
         later = {str(partition): position.offset for partition, position in committed(client, group.id).items()}
         for lag in lags:
             lag.has_moved = later.get(lag.partition, lag.position) != lag.position
     return sorted(lags, key=lambda each: -each.records)
-
-
-def sentences(facts: GroupFacts, *, lists_jobs: bool = True) -> Iterator[str]:
-    members = pluralize(len(facts.members), "member") if facts.members else "no members"
-    subject = facts.group if facts.type is UNSET else f"The {facts.type} group {facts.group}"
-    yield f"{subject} is {facts.state}, with {members}; broker {facts.coordinator} coordinates it."
-    yield from _last_rebalance(facts)
-    if facts.protocol is not UNSET:
-        yield f"It reads no topics: its members share work by the protocol {facts.protocol}."
-    elif facts.shares is not UNSET:
-        yield from queue.sentences(facts.group, facts.shares, lists_jobs=lists_jobs)
-        if facts.dead_letter_topic is not UNSET:
-            yield from dead_letters.sentences(facts.dead_letter_topic)
-    else:
-        yield from _explain_wait(facts) if facts.tasks is UNSET else streams.sentences(facts.tasks)
-        yield from _why_behind(facts)
-
-
-def _explain_wait(facts: GroupFacts) -> Iterator[str]:
-    if facts.waits_for:
-        yield (
-            f"It waits for {some(facts.waits_for)} to take over the newest assignment, and to give back the "
-            "partitions that it lost."
-        )
-    elif facts.state in RESTLESS:
-        yield (
-            "It waits until all members have joined again: each may first finish its fetched records "
-            "(max.poll.interval.ms, 5 minutes unless set), and a dead one is removed after its session timeout."
-        )
-
-
-def _last_rebalance(facts: GroupFacts) -> Iterator[str]:
-    if facts.is_simple:
-        yield "It never had any, and so never rebalanced: its consumers choose their partitions themselves."
-        return
-    if facts.rebalanced_ms is None:
-        yield "When it last rebalanced is not known: the log does not reach back so far, or may not be read."
-        return
-    ago = duration_text(max(0, facts.asked_ms - facts.rebalanced_ms) // 1000)
-    text = f"It last rebalanced {ago} ago"
-    changes = [f"{some(each)} {verb}" for each, verb in ((facts.left, "left"), (facts.joined, "joined")) if each]
-    if changes:
-        text += f": {' and '.join(changes)}"
-    # Their coordinators also bump the epoch on their own.
-    elif facts.joined is not None and facts.type not in (SHARE, STREAMS):
-        text += ", with the same members: one of them joined again, with other topics or more partitions"
-    yield f"{text}."
-    if facts.reason is not None:
-        # The coordinator's log adds the client's own reason, which most libraries do not send.
-        yield f"Its coordinator says why: {facts.reason.replace(' (no reason given)', '')}."
-    elif facts.left:
-        yield "The metrics of a Barnabas coordinator would show whether it left by itself or timed out (--metrics)."
-    if facts.generations_seen > 2 and facts.seen_since_ms is not None:
-        since = duration_text(max(0, facts.asked_ms - facts.seen_since_ms) // 1000)
-        yield f"It has rebalanced {facts.generations_seen} times in the last {since}."
-
-
-def _why_behind(facts: GroupFacts) -> Iterator[str]:
-    is_ready = facts.tasks is UNSET or facts.tasks.not_ready is None
-    if facts.unowned is not UNSET:
-        yield (
-            f"No member owns {some(facts.unowned)}, although the group subscribes there. Its consumers notice new "
-            "partitions within metadata.max.age.ms (5 minutes unless set). If this lasts, check that all of them may "
-            "describe the topic, and restart one."
-        )
-    if facts.past_end is not UNSET:
-        yield (
-            f"Its committed offset is past the end of the log in {some(facts.past_end)}, as after a power failure or "
-            f"an unclean election. Its consumers can skip new records there (`{command('group', 'seek')}` moves it)."
-        )
-    elif is_ready and not facts.lags and not facts.uncommitted:
-        yield "It has read all records."
-    if facts.lags:
-        total = sum(each.records for each in facts.lags)
-        yield f"It is {pluralize(total, 'record')} behind, in {pluralize(len(facts.lags), 'partition')}."
-    stuck_first = sorted(facts.lags, key=lambda each: each.time is UNSET or each.time.progress is not Progress.STUCK)
-    for lag in stuck_first[:LAGGING_NAMED]:
-        yield f"{lag.partition}: {pluralize(lag.records, 'record')}; {_why(lag, facts)}{_describe_times(lag.time)}."
-    if facts.uncommitted:
-        records = sum(each.records for each in facts.uncommitted)
-        yield (
-            f"{'Besides, it' if facts.lags else 'It'} has committed no offset in "
-            f"{pluralize(len(facts.uncommitted), 'partition')} with {pluralize(records, 'record')}: "
-            f"{some([each.partition for each in facts.uncommitted])}. Its lag there is not known, because "
-            "auto.offset.reset of its consumers decides where it begins."
-        )
-
-
-def _describe_times(lag: TimeLag | UnsetType) -> str:
-    if lag is UNSET or lag.waited is None:
-        return ""
-    waited = age_text(lag.waited)
-    return f"; its oldest unread record has waited {waited}, and the offset last moved {age_text(lag.moved)} ago"
-
-
-def _why(lag: Lag, facts: GroupFacts) -> str:
-    explain = command("explain", "partition", names=[lag.partition])
-    if not lag.has_leader:
-        return f"it has no leader (`{explain}`)"
-    if facts.is_simple:
-        return (
-            "a consumer reads it, because its position moves"
-            if lag.has_moved
-            else "nothing was committed for one second"
-        )
-    if lag.reader is None:
-        return "no member reads it" if facts.members else "no consumer reads it, because the group has no members"
-    if lag.is_held_back and not lag.has_moved:
-        return f"all of them lie behind an open transaction (`{explain}`)"
-    if lag.time is not UNSET and lag.time.progress not in (Progress.UNKNOWN, Progress.NO_MEMBERS):
-        return f"{lag.reader} has it, and is {lag.time.progress}"
-    if lag.has_moved:
-        return f"{lag.reader} reads it, and its position moves"
-    if lag.time is not UNSET and lag.time.waited is not None:
-        return f"{lag.reader} has it"
-    return f"{lag.reader} has it, and has committed nothing for a second: it is busy, stuck, or commits rarely"

@@ -131,19 +131,19 @@ def sentences(facts: PartitionFacts) -> Iterator[str]:
 
 
 def _without_leader(facts: PartitionFacts) -> str:
+    heirs = " or ".join(map(str, facts.heirs))
     return (
-        f"{facts.topic}-{facts.partition} has no leader: it waits for broker {' or '.join(map(str, facts.heirs))}, "
-        "which was the last to have all records. Clients cannot read or write it until then."
+        f"{facts.topic}-{facts.partition} has no leader: it is waiting for broker {heirs}, "
+        "which was the last in-sync replica. Clients cannot read or write it until then."
     )
 
 
 def _out_of_sync(replica: Replica, facts: PartitionFacts) -> str:
-    text = f"The replica on broker {replica.broker} is not in sync"
+    verb = "is" if replica.out_since_ms is None else "has been"
+    text = f"The replica on broker {replica.broker} {verb} out of sync"
     if replica.out_since_ms is not None:
         since = duration_text(max(0, facts.asked_ms - replica.out_since_ms) // 1000)
-        text += f" for {since}" + (
-            " or longer: it was not when this leader began to lead" if replica.is_out_longer else ""
-        )
+        text += f" for {since}" + (" or longer, since before this leader was elected" if replica.is_out_longer else "")
     text += ". "
     leader_end = next((each.log_end for each in facts.replicas if each.broker == facts.leader), None)
     if not replica.is_there:
@@ -151,18 +151,18 @@ def _out_of_sync(replica: Replica, facts: PartitionFacts) -> str:
     elif replica.log_end is None:
         text += (
             f"Broker {replica.broker} has no log for it: its directory is offline, its files are damaged, or it has "
-            "just begun."
+            "just started."
         )
     elif leader_end is not None and replica.log_end < leader_end:
         text += f"It is {pluralize(leader_end - replica.log_end, 'record')} behind."
     else:
-        text += "It has all records by now, and will be in sync in a moment."
+        text += "It has caught up, and should rejoin the in-sync replicas shortly."
     if replica.is_there and replica.last_fetch_ms is not None:
         silent_s = (facts.asked_ms - replica.last_fetch_ms) // 1000
         if silent_s >= 10:
             text += f" It has not fetched from the leader for {duration_text(silent_s)}."
     if not facts.has_history:
-        text += " The metrics of a Barnabas leader would show since when (--metrics)."
+        text += " To see since when, give the address of the leader's metrics (--metrics)."
     return text
 
 
@@ -170,19 +170,19 @@ def _high_watermark(facts: PartitionFacts, in_sync: int) -> str:
     ends = {each.broker: each.log_end for each in facts.replicas if each.is_in_sync and each.log_end is not None}
     end, high = ends.get(facts.leader or 0), facts.high_watermark
     if end is None:
-        return f"Broker {facts.leader} does not answer for its log: `{command('doctor')}` finds the cause."
+        return f"Broker {facts.leader} does not report the end of its log: `{command('doctor')}` finds the cause."
     if high is None:
         return "The leader does not know its high watermark yet, because it has just been elected."
     if high >= end:
-        return f"The high watermark is at the end of the log, {count_text(end)}: every replica in sync has all records."
+        return f"The high watermark is at the end of the log, {count_text(end)}: every in-sync replica has all records."
     needed = min(facts.min_isr or 1, len(facts.replicas))
     text = f"The high watermark is {count_text(high)}, {pluralize(end - high, 'record')} before the end of the log"
     if in_sync < needed:
         return f"{text}. It does not move while fewer than {needed} replicas are in sync (min.insync.replicas)."
     slowest = min(ends, key=lambda broker: ends[broker] or 0)
     if slowest == facts.leader:
-        return f"{text}, and is about to move: every replica in sync has those records."
-    return f"{text}. It waits for broker {slowest}, whose log ends at {count_text(ends[slowest])}."
+        return f"{text}, and is about to move: every in-sync replica has those records."
+    return f"{text}. It is waiting for broker {slowest}, whose log ends at {count_text(ends[slowest])}."
 
 
 def _last_stable(facts: PartitionFacts) -> Iterator[str]:
@@ -190,7 +190,7 @@ def _last_stable(facts: PartitionFacts) -> Iterator[str]:
     if stable is None or high is None or stable >= high:
         return
     text = (
-        f"Consumers with isolation.level=read_committed get nothing beyond offset {count_text(stable)}, the last "
+        f"Consumers with isolation.level=read_committed cannot read past offset {count_text(stable)}, the last "
         f"stable offset, {pluralize(high - stable, 'record')} before the high watermark."
     )
     if not facts.transactions:
@@ -206,14 +206,15 @@ def transaction_text(each: OpenTransaction, now_ms: int) -> str:
     who = f"producer {each.producer_id}"
     if each.transactional_id is not None:
         who = f"{each.transactional_id} ({who})"
-    text = f"A transaction of {who} holds it back, open from offset {count_text(each.start_offset)} on"
+    text = f"It is held back by a transaction of {who} that starts at offset {count_text(each.start_offset)}"
     if is_hanging(each):
-        return f"{text}. Its coordinator does not know it, so it will never end: {command(*abort_command(each))}"
+        abort = command(*abort_command(each))
+        return f"{text}. Its coordinator does not know it, so it will never complete. Abort it: {abort}"
     if each.started_ms > 0:
-        text += f" and {duration_text(max(0, now_ms - each.started_ms) // 1000)} old"
+        text += f" and is {duration_text(max(0, now_ms - each.started_ms) // 1000)} old"
     if each.state == "Ongoing":
         left_s = (each.started_ms + each.timeout_ms - now_ms) // 1000
         if left_s > 0:
-            return f"{text}. It is aborted in {duration_text(left_s)}, unless its producer ends it before."
-        return f"{text}. Its time is up, and its coordinator is about to abort it."
-    return f"{text}. It is in state {each.state}: its end is on the way."
+            return f"{text}. It will be aborted in {duration_text(left_s)}, unless its producer completes it first."
+        return f"{text}. It has timed out, and its coordinator is about to abort it."
+    return f"{text}. It is in state {each.state}: its markers are being written."

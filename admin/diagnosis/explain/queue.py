@@ -140,6 +140,8 @@ def sentences(group: str, shares: list[SharePartitionFacts], *, lists_jobs: bool
     if left:
         total = sum(each.records or 0 for each in left)
         yield f"It has {pluralize(total, 'record')} left, in {pluralize(len(left), 'partition')}."
+    elif not shares:
+        yield "Its lag is unknown, because it has no start offsets and no assigned partitions."
     elif not unknown:
         yield "It has no records left."
     named = [each for each in left if lists_jobs or each.is_full or not each.has_leader]
@@ -151,23 +153,23 @@ def sentences(group: str, shares: list[SharePartitionFacts], *, lists_jobs: bool
         runs = share.runs or []
         yield from (_run(share.partition, run) for run in runs[:RUNS_NAMED])
         if more := len(runs[RUNS_NAMED:]) + share.more_runs:
-            yield f"{share.partition} has {pluralize(more, 'more run')} of records in flight."
+            yield f"{share.partition} has {pluralize(more, 'more range')} of records in flight."
     timeouts = [(each.partition, each.lock_timeout) for each in shares if each.lock_timeout is not None]
     if timeouts:
         yield _explain_timeout(group, *min(timeouts, key=lambda each: each[1].ago_ms))
     if any(run.member == _DEPARTED for each in shares for run in each.runs or ()):
         yield (
             "A worker has left the group in the middle of a job. It does so when the jobs of one poll take longer "
-            "than its max.poll.interval.ms (5 minutes unless set): raise that in the workers."
+            "than its max.poll.interval.ms (by default 5 minutes): raise that in the workers."
         )
     if unknown:
         seek = command("group", "seek", "--to=start", f"--topic={unknown[0].rpartition('-')[0]}", names=[group])
         yield (
-            f"It has stored no start offset in {some(unknown)}. It begins at the end there, unless its "
-            f"share.auto.offset.reset names another place; without members, `{seek}` gives it the older records."
+            f"It has stored no start offset in {some(unknown)}. It starts at the end there, unless its "
+            f"share.auto.offset.reset says otherwise; without members, `{seek}` gives it the older records."
         )
     if lists_jobs and any(each.runs is None and each.has_leader for each in left):
-        yield "The metrics of a Barnabas leader would show which records are handed out (--metrics)."
+        yield "To see which records are in flight, give the address of the leader's metrics (--metrics)."
 
 
 def _why(share: SharePartitionFacts) -> str:
@@ -176,11 +178,11 @@ def _why(share: SharePartitionFacts) -> str:
     if not share.members:
         return "; no member reads it"
     if share.is_full:
-        return "; no new ones are handed out until the first are done (share.partition.max.record.locks)"
+        return "; no new ones are delivered until the first are done (share.partition.max.record.locks)"
     if share.is_delayed:
         return "; some of them are younger than barnabas.share.delay.ms"
     is_idle = share.runs is not None and not any(run.member for run in share.runs)
-    return f"; it has {pluralize(share.members, 'member')}{', and no record is handed out' if is_idle else ''}"
+    return f"; it has {pluralize(share.members, 'member')}{', and no record is in flight' if is_idle else ''}"
 
 
 def _run(partition: str, run: InFlightRange) -> str:
@@ -197,7 +199,7 @@ def _run(partition: str, run: InFlightRange) -> str:
     held, left = (duration_text((each or 0) // 1000) for each in (run.held_ms, run.lock_left_ms))
     return (
         f"{offsets} of {partition} went to {run.member} {held} ago, in delivery {run.deliveries}; "
-        f"the lock ends in {left}."
+        f"the lock expires in {left}."
     )
 
 
@@ -207,9 +209,9 @@ def _explain_timeout(group: str, partition: str, timeout: LockTimeout) -> str:
     advice = []
     if timeout.records > timeout.max_records:
         advice.append(
-            "It had got a producer's whole batch, and the leader now delivers no more than workers ask for."
+            "It had received a producer's whole batch, and the leader now delivers no more than workers ask for."
             if timeout.is_strict
-            else "It had got a producer's whole batch; barnabas.share.strict.limit=true prevents that."
+            else "It had received a producer's whole batch; barnabas.share.strict.limit=true prevents that."
         )
     if timeout.max_records > 1:
         advice.append(
@@ -246,4 +248,4 @@ def _advise_longer_lock(group: str, lock_ms: int | None, limit_ms: int | None) -
         if limit_ms < _LONGEST_LOCK_MS:
             yield f"For more than {duration_text(limit_ms / 1000)}, restart the nodes with a higher {_LOCK_LIMIT}."
     if longer_ms >= _POLL_INTERVAL_MS:
-        yield f"The workers' max.poll.interval.ms (5 minutes unless set) must be at least {longer_ms} too."
+        yield f"The workers' max.poll.interval.ms (by default 5 minutes) must be at least {longer_ms} too."

@@ -13,6 +13,8 @@ from client.groups import NOT_READY, Group, Topology
 from common.quantities import pluralize
 
 TASKS_NAMED: Final = 10
+_ONLY_MISSING: Final = "Internal topics are missing"
+_WITH_CAUSE: Final = "Creation failed"
 
 
 class WaitingTask(msgspec.Struct, kw_only=True):
@@ -56,27 +58,28 @@ def why_not_ready(topology: Topology, status: str | None = None) -> str:
     if missing := topology.missing(topology.sources):
         create = command("topic", "create", names=missing[:1])
         return f"it reads {some(missing)}, which {'does' if len(missing) == 1 else 'do'} not exist (`{create}`)"
-    if status:
-        return f"its coordinator says: {status.rstrip('.')}"
+    missing = topology.missing(topology.internal)
+    if status and not (missing and status.startswith(_ONLY_MISSING) and _WITH_CAUSE not in status):
+        return f"its coordinator reports: {status.rstrip('.')}"
     counts = some(f"{topic} has {count}" for topic, count in sorted(topology.partitions.items()))
-    unfit = f"the numbers of partitions do not fit its topology ({counts})"
-    if missing := topology.missing(topology.internal):
+    unfit = f"the partition counts do not match its topology ({counts})"
+    if missing:
         return (
-            f"its coordinator has not created {some(missing)}: the application lacks permission to create topics, "
-            f"the cluster has too few brokers for their replicas, or {unfit}"
+            f"its coordinator has not created {some(missing)}. Possible causes: the application lacks permission to "
+            f"create topics, there are too few brokers for their replicas, or {unfit}"
         )
-    return unfit if topology.inputs else "its coordinator shows no topology; the log of the application has the cause"
+    return unfit if topology.inputs else "its coordinator has no topology for it; check the application's log"
 
 
 def sentences(facts: StreamsFacts) -> Iterator[str]:
     if facts.not_ready is not None:
-        yield f"No task runs, because {facts.not_ready}."
+        yield f"No task is running, because {facts.not_ready}."
     if facts.outdated:
         yield f"Members with a topology before epoch {facts.topology_epoch} get no new tasks: {some(facts.outdated)}."
     for each in facts.waiting[:TASKS_NAMED]:
-        step = "its next heartbeat" if each.holder is None else f"{each.holder} to give it up"
-        yield f"Task {each.task} goes to {each.target}, which waits for {step}."
+        step = "its next heartbeat" if each.holder is None else f"{each.holder} to revoke it"
+        yield f"Task {each.task} is moving to {each.target}, which is waiting for {step}."
     if more := len(facts.waiting[TASKS_NAMED:]):
         yield f"The group has {pluralize(more, 'more task')} waiting."
     if facts.warming_up:
-        yield f"These tasks restore their state before they move: {some(facts.warming_up)}."
+        yield f"These tasks are restoring their state before they move: {some(facts.warming_up)}."

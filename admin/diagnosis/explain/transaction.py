@@ -16,9 +16,9 @@ from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 
 ENDED = {
-    "Empty": "It has no transaction open, and has not had one since its producer began.",
-    "CompleteCommit": "It has no transaction open: the last one was committed.",
-    "CompleteAbort": "It has no transaction open: the last one was aborted.",
+    "Empty": "It has no open transaction, and has had none since its producer started.",
+    "CompleteCommit": "It has no open transaction: the last one was committed.",
+    "CompleteAbort": "It has no open transaction: the last one was aborted.",
 }
 
 
@@ -44,8 +44,8 @@ def collect_facts(client: Client, transactional_id: str, asked_ms: int) -> Trans
     except RefusedError as error:
         if error.code == ErrorCode.TRANSACTIONAL_ID_NOT_FOUND:
             raise ClientError(
-                f"No coordinator knows the transactional id {transactional_id}: no producer has used it, or not "
-                "for transactional.id.expiration.ms (7 days, unless set)"
+                f"No coordinator knows the transactional id {transactional_id}: it was never used, or has expired "
+                "(transactional.id.expiration.ms, by default 7 days)"
             ) from None
         raise
     facts = TransactionFacts(
@@ -77,8 +77,8 @@ def collect_facts(client: Client, transactional_id: str, asked_ms: int) -> Trans
 
 def sentences(facts: TransactionFacts) -> Iterator[str]:
     yield (
-        f"{facts.transactional_id} is producer {facts.producer_id} in epoch {facts.producer_epoch}; broker "
-        f"{facts.coordinator} coordinates it, and says {facts.state}."
+        f"{facts.transactional_id} is producer {facts.producer_id} in epoch {facts.producer_epoch}. Its state is "
+        f"{facts.state}, and its coordinator is broker {facts.coordinator}."
     )
     if facts.state in ENDED:
         yield ENDED[facts.state]
@@ -90,20 +90,20 @@ def sentences(facts: TransactionFacts) -> Iterator[str]:
         left_s = (facts.started_ms + facts.timeout_ms - facts.asked_ms) // 1000
         if left_s > 0:
             yield (
-                f"It waits for its producer to commit or abort. In {duration_text(left_s)} its coordinator aborts it "
+                f"Its producer has not committed or aborted it yet. It times out in {duration_text(left_s)} "
                 f"(transaction.timeout.ms={facts.timeout_ms})."
             )
         else:
-            yield "Its time is up: its coordinator is about to abort it."
+            yield "It has timed out: its coordinator is about to abort it."
         if facts.last_write_ms is not None and facts.last_write_ms > 0:
             silent = duration_text(max(0, facts.asked_ms - facts.last_write_ms) // 1000)
-            yield f"Its last record has a time {silent} ago."
+            yield f"The timestamp of its last record is {silent} old."
     else:
         decided = "commit" if "Commit" in facts.state else "abort"
-        yield f"Its {decided} is decided, {age} after it began, and has to be written to {parts}."
+        yield f"It began {age} ago, and its {decided} marker must still be written to {parts}."
         if facts.without_leader:
-            yield f"It waits for partitions without a leader: {some(facts.without_leader)}."
+            yield f"It is waiting for partitions without a leader: {some(facts.without_leader)}."
         elif facts.open_in:
             yield f"The leaders of {some(facts.open_in)} have not written it yet."
     if facts.open_in:
-        yield f"Meanwhile consumers with isolation.level=read_committed do not get past it in {some(facts.open_in)}."
+        yield f"Meanwhile consumers with isolation.level=read_committed cannot read past it in {some(facts.open_in)}."

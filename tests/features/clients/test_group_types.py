@@ -182,14 +182,14 @@ def test_a_streams_group_shows_why_it_is_not_ready_and_which_tasks_wait(run: Com
     run.text("topic create orders -p 2")
     first = StreamsMember(client, "totals", "first", "orders", "refunds")
     first.beat()
-    assert "No task runs, because it reads refunds, which does not exist" in explained()
+    assert "No task is running, because it reads refunds, which does not exist" in explained()
     run.text("topic create refunds -p 1")
     first.beat()
-    assert re.search("No task runs, because its coordinator says: .*partitions", explained())
+    assert re.search("No task is running, because its coordinator reports: .*partitions", explained())
     run.text("topic alter refunds -p 2")
     first.take(2)
     StreamsMember(client, "totals", "second", "orders", "refunds").beat()
-    assert re.search(r"Task 0_\d goes to barnabas .*, which waits for barnabas .* to give it up", explained())
+    assert re.search(r"Task 0_\d is moving to barnabas .*, which is waiting for barnabas .* to revoke it", explained())
     (described,) = run.rows("group describe totals")
     assert {each["member"]: each["active_tasks"] for each in described["members"]} == {
         "first": ["0_0", "0_1"],

@@ -55,6 +55,6 @@ def test_only_an_outdated_assignment_causes_a_rebalance(node, assignor):
 
         add_partitions(client, {refunds: 2})
         wait_until(lambda: explain().get("unowned") == [f"{refunds}-1"])
-        assert f"No member owns {refunds}-1," in " ".join(explain()["explanation"])
+        assert f"No member is assigned to {refunds}-1," in " ".join(explain()["explanation"])
         assert run_member(refunds) == ([(refunds, 0), (refunds, 1)], 4)
         assert "unowned" not in explain()

@@ -328,8 +328,10 @@ def test_unknown_lag_is_not_zero_and_the_explanation_is_whole(page, fill, client
     commit(client, "reports", {TopicPartition("visits", each): 0 for each in range(6)})
     visit(page, "/group?id=reports")
     expect(page.locator(".now b")).to_have_text("at least 6")
+    expect(page.locator("#explanation li").last).to_contain_text("no offset in 2 partitions")
+    # The card grows with its text. Its height in pixels depends on the fonts, so only clipping is checked.
     height, visible = page.locator("#explanation").evaluate("each => [each.scrollHeight, each.clientHeight]")
-    assert height == visible > 200
+    assert height == visible > 0
     for each in ("/", "/groups", "/topics/visits/groups"):
         page.goto(each)
         expect(page.locator("tr", has_text="reports")).to_contain_text("at least 6")

@@ -23,7 +23,7 @@ WITH_DATA: Final = {
     "/topics/orders/groups": "analytics",
     "/topics/odd/records/0/0": MARKUP,
     "/groups": MARKUP,
-    f"/group?id={_ODD}": "coordinates it",
+    f"/group?id={_ODD}": "its coordinator is broker",
     f"/group/explanation?id={_ODD}": MARKUP,
     "/group?id=workers": "1 member",
     "/group/explanation?id=workers": "records left",

@@ -112,7 +112,7 @@ def test_a_stuck_group_in_every_command(cluster, run, join):
         assert 1000 <= row["waited_ms"] < 3_600_000  # The record's timestamp is decades old.
     for line in ("group list", "group describe orders", "explain group orders"):
         assert "stuck" in run(f"{line} --table")
-    assert "its oldest unread record has waited" in run("explain group orders --table")
+    assert "The oldest unread record is" in run("explain group orders --table")
     doctor = "doctor --ignore internal-topic-replicas --ignore disk-*"
     assert '"kind": "group-stuck", "severity": "note"' in run(doctor)
     assert "Nothing else is wrong" in run(f"{doctor} --table")

@@ -109,6 +109,11 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
         """The reason why the group is not ready, as of the last heartbeat."""
         return None if self._layout is None else self._layout[1].problem
 
+    @property
+    def missing_topics(self) -> list[str]:
+        """The internal topics that had to be created at the last heartbeat."""
+        return [] if self._layout is None else [topic.name for topic in self._layout[1].to_create]
+
     def layout(self, topology: Topology) -> tuple[int, TopologyLayout]:
         """Returns the hash of the topics as they are now, and the layout for them. `topology` is the group's own, or
         the one that it is about to get."""

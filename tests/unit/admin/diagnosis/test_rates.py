@@ -31,7 +31,7 @@ def test_rates_are_the_difference_between_two_samples() -> None:
 
 
 def test_the_first_sample_has_lag_and_no_rates() -> None:
-    found = rates(None, look(10.0, {A0: 100}, {"g": {A0: 80}}), TOPICS)
+    found = rates(None, look(10.0, {A0: 100, A1: 0}, {"g": {A0: 80}}), TOPICS)
     assert found.records_per_s == 0
     assert found.groups == [("g", "Stable", 20, 0.0, True)]
 
@@ -49,10 +49,12 @@ def test_the_lag_does_not_change_when_a_leader_fails_or_returns() -> None:
 
 
 def test_a_lag_is_whole_where_the_group_has_committed_in_all_partitions_with_records() -> None:
-    ends = {A0: 10, A1: 5, B0: 7}
-    assert is_lag_whole({A0: 1, A1: 1}, ends, has_members=True)
-    assert not is_lag_whole({A0: 1}, ends, has_members=False)
-    assert is_lag_whole({A0: 1}, {**ends, A1: 0}, has_members=False)
-    assert not is_lag_whole({A0: 1, A1: 1}, {A0: 10, B0: 7}, has_members=True)  # A leader is silent.
-    assert not is_lag_whole({}, ends, has_members=True)
-    assert is_lag_whole({}, ends, has_members=False)
+    ends = {"a": {0: 10, 1: 5}, "b": {0: 7}}
+    assert is_lag_whole({A0: 1, A1: 1}, ends)
+    assert not is_lag_whole({A0: 1}, ends)
+    assert is_lag_whole({A0: 1}, {"a": {0: 10, 1: 0}})
+    assert not is_lag_whole({A0: 1, A1: 1}, {"a": {0: 10, 1: None}})  # A leader is silent.
+    assert not is_lag_whole({A0: 1}, {"a": {0: 10, 1: None}})
+    assert not is_lag_whole({A0: 1, A1: 1}, ends, ["a", "b"])
+    assert is_lag_whole({}, {"b": {0: 0}}, ["b", "missing"])
+    assert not is_lag_whole({}, ends)
