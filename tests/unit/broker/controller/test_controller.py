@@ -21,6 +21,7 @@ from broker.metadata.unsupported import UnsupportedMetadataError
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.tags import Tag, set_tag
 from protocol.features import METADATA_VERSION
+from protocol.messages.alter_partition_reassignments import AlterPartitionReassignmentsRequest
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
 from protocol.messages.broker_registration import BrokerRegistrationRequest, BrokerRegistrationResponse
 from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
@@ -367,9 +368,21 @@ async def test_the_only_broker_leaves_in_two_heartbeats() -> None:
 
 async def test_reads_are_answered_from_committed_state() -> None:
     node = Node()
+    node.quorum.write(BOOTSTRAPPED, broker_record(1), broker_record(2), *topic_records("t", 1, [partition_record([1])]))
     node.quorum.elect()
-    response = await node.ask(ListPartitionReassignmentsRequest(topics=None))
-    assert response.topics == []
+    node.quorum.commits_at_once = False
+    partition = AlterPartitionReassignmentsRequest.ReassignablePartition(partition_index=0, replicas=[2])
+    topic = AlterPartitionReassignmentsRequest.ReassignableTopic(name="t", partitions=[partition])
+    moving = node.controller.handle(AlterPartitionReassignmentsRequest(topics=[topic]), 0)
+    await until(lambda: node.controller.image.topics.by_name["t"].partitions[0].is_reassigning)
+    listing = node.controller.handle(ListPartitionReassignmentsRequest(topics=None), 0)
+    await asyncio.sleep(0)
+    assert not moving.done()
+    node.quorum.commit()
+    assert (await listing).topics == []
+    await moving
+    [listed] = (await node.ask(ListPartitionReassignmentsRequest(topics=None))).topics
+    assert (listed.name, listed.partitions[0].adding_replicas) == ("t", [2])
 
 
 async def test_a_new_kraft_version_goes_to_raft_and_may_be_refused_there() -> None:

@@ -85,8 +85,10 @@ def test_a_listener_without_a_key_stops_the_start() -> None:
 
 
 async def test_a_listener_may_have_keys_of_its_own() -> None:
-    others = {f"listener.name.ssl.{key}": text for key, text in Authority().identity().items()}
+    own = Authority()
+    others = {f"listener.name.ssl.{key}": text for key, text in own.identity().items()}
     async with secured({**AUTHORITY.identity(), **others}) as (security, layers):
+        assert is_trusted(security, layers, own)
         assert not is_trusted(security, layers, AUTHORITY)
 
 

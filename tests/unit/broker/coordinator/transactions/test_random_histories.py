@@ -1,12 +1,14 @@
 """Invariants after each step of random histories with producers, failing appends, stalled replication and lost
 leadership.
 
-The log matches the shard. A decision that any marker has carried out is never reversed. Epochs of a producer id never
-decrease, and no two producers hold the same one. Eventually every decided transaction is complete."""
+The log matches the shard. Epochs of a producer id never decrease, and no two producers hold the same one. Eventually
+every decided transaction is complete. With transaction version 2, in which each transaction has its own epoch, a
+decision that any marker has carried out is never reversed."""
 
 from __future__ import annotations
 
 import asyncio
+import itertools
 import random
 
 import pytest
@@ -29,7 +31,11 @@ class History:
         self.bench = Bench(transaction_version=self.version, write_timeout_ms=500)
         self.holders: dict[str, tuple[int, int]] = {}
         """For each producer, the id and epoch that it last got from InitProducerId or the end of a transaction."""
-        self.given: set[tuple[int, int]] = set()
+        self.owners: dict[tuple[int, int], int] = {}
+        """The producer that has received each id and epoch. Each InitProducerId without an id starts a new producer."""
+        self.producers = itertools.count()
+        self.replies: list[tuple[int, tuple[int, int]]] = []
+        """The successful replies since the last check, each with the producer that received it."""
         self.decisions: dict[tuple[int, int], bool] = {}
         self.epochs: dict[int, int] = {}
 
@@ -69,7 +75,7 @@ class History:
     def begin(self, transactional_id: str) -> None:
         expected = self.holders.get(transactional_id) if self.chance.random() < 0.4 else None
         answer = self.bench.init(transactional_id, expected, timeout_ms=self.chance.choice((1_000, 60_000)))
-        self.when_given(transactional_id, answer)
+        self.when_given(transactional_id, next(self.producers) if expected is None else self.owners[expected], answer)
 
     def add(self, transactional_id: str) -> None:
         if transactional_id in self.holders:
@@ -85,12 +91,17 @@ class History:
                 self.holders[transactional_id], is_commit, self.version, transactional_id=transactional_id
             )
             if self.version == 2:
-                self.when_given(transactional_id, answer)
+                self.when_given(transactional_id, self.owners[self.holders[transactional_id]], answer)
 
-    def when_given(self, transactional_id: str, answer: ProducerReply | asyncio.Future[ProducerReply]) -> None:
+    def when_given(
+        self, transactional_id: str, producer: int, answer: ProducerReply | asyncio.Future[ProducerReply]
+    ) -> None:
         def given(reply: ProducerReply) -> None:
             if not reply.error:
                 self.holders[transactional_id] = reply.producer_id, reply.epoch
+                self.owners.setdefault(self.holders[transactional_id], producer)
+                # An assertion in a callback would only be logged, so `look` checks the reply.
+                self.replies.append((producer, self.holders[transactional_id]))
 
         if isinstance(answer, asyncio.Future):
             answer.add_done_callback(lambda done: given(done.result()))
@@ -116,6 +127,9 @@ class History:
     # ---- invariants
 
     def look(self) -> None:
+        for producer, id_and_epoch in self.replies:
+            assert self.owners[id_and_epoch] == producer, f"two producers have the id and epoch {id_and_epoch}"
+        self.replies.clear()
         for shard in self.bench.coordinator.active_shards():
             self.bench.assert_log_says_the_same()
             for transaction in shard.transactions.values():

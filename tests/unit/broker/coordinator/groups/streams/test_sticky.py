@@ -53,4 +53,5 @@ def test_a_new_process_takes_its_share_and_nothing_else_moves(counts: dict[str, 
 def test_the_tasks_of_a_lost_process_go_to_their_standby_copies() -> None:
     before = assign(members_of(list("pqr"), {}), {}, {"0": 3}, "0", 1)
     after = assign(members_of(list("pq"), before), {}, {"0": 3}, "0", 1)
+    assert sum(len(tasks.active) for tasks in after.values()) == 3
     assert all(tasks.active <= before[member_id].in_any_role for member_id, tasks in after.items())
