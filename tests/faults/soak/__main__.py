@@ -14,8 +14,8 @@ from tests.faults.soak.ledger import Ledger
 from tests.faults.soak.monitor import monitoring
 from tests.faults.soak.verdict import false_alarms, log_alarms, missing_messages, trends, watcher_alarms
 from tests.support.long_runs import say
+from tests.support.releases import PREVIOUS_RELEASE
 
-LAST_RELEASE = "c749a931"
 # The pause after each fault is longer than verdict.GRACE_S, by enough for each monitor to take a sample.
 PLAN = """
     120 upgrade 75 check kill 75 freeze:1 75 renew_certificates renew_password 30 more_partitions 45 store_away 75
@@ -31,7 +31,7 @@ def main() -> int:
     parser.add_argument("--steady", type=int, metavar="MINUTES")
     parser.add_argument("--judge", type=Path, metavar="DIRECTORY")
     parser.add_argument("--slowdown", type=float, default=1, help="divides the load")
-    parser.add_argument("--release", default=LAST_RELEASE, help="the commit that runs until the step `upgrade`")
+    parser.add_argument("--release", default=PREVIOUS_RELEASE, help="the commit that runs until the step `upgrade`")
     options = parser.parse_args()
     directory = options.judge or Path(tempfile.mkdtemp(prefix="barnabas-soak-"))
     say(f"logs and samples are in {directory}")

@@ -18,6 +18,7 @@ from tests.support.cluster import BROKER, COMBINED
 from tests.support.launcher import ROOT, ServerProcess
 from tests.support.long_runs import say
 from tests.support.ports import free_ports
+from tests.support.releases import write_source_archive
 from tests.support.s3_server import S3Server
 from tests.support.secured_cluster import ADMIN, MECHANISM, SecuredCluster, node_name
 
@@ -207,8 +208,8 @@ class Installation:
 
 def install_release(commit: str, directory: Path) -> Sequence[str]:
     """Installs a commit of this repository into its own virtual environment, and returns its command."""
-    source, environment = directory / "release.tar.gz", directory / "release"
-    subprocess.run(["git", "archive", "--prefix=release/", "-o", source, commit], cwd=ROOT, check=True)
+    source, environment = directory / "release.tar", directory / "release"
+    write_source_archive(commit, source)
     subprocess.run([sys.executable, "-m", "venv", environment], check=True)
     subprocess.run([environment / "bin/pip", "install", "--quiet", source], check=True)
     return [str(environment / "bin/barnabas")]
