@@ -14,7 +14,7 @@ PACKAGES := admin barnabas broker client commands common config credentials fsck
 .PHONY: help setup setup-test run cluster check format test test-all long unit conformance conformance-table secured-table tools-table crash sim
 .PHONY: kafka-tests bench stalls soak soak-kills soak-secured soak-transactions ecosystem kerberos bridge docs wheel wheels compose-test
 .PHONY: bench-backup tiering-kafka bench-tiering
-.PHONY: site ci ci-long ci-docker test-macos lock audit package release publish-containers publish-packages
+.PHONY: site ci ci-long test-macos lock audit package release publish-containers publish-packages
 .PHONY: rehearse ci-rehearse pull-images
 .PHONY: bench-capacity bench-distance bench-fleet bench-groups churn directories zookeeper discovery pythons oldest-libraries fuzz mutants
 
@@ -26,9 +26,9 @@ help:
 	@echo "make check      run the linter, the formatter, the type checker and the import contracts"
 	@echo "make format     fix what the formatter and the linter can fix"
 	@echo "make unit       run the quick unit tests, with all of their cases"
-	@echo "make test       test every feature, with a sample of the cases; needs only Python (3 minutes on two cores)"
+	@echo "make test       run the quick tests, with a sample of their cases; needs only Python (3 to 8 minutes)"
 	@echo "make test-all   run all cases, compare with Apache Kafka, and test with a browser and other tools"
-	@echo "make long       run the tests that are too slow for every change (over two hours)"
+	@echo "make long       run the tests that are too slow for every change (hours); SHARDS=NAME runs one part"
 	@echo "make sim        simulate clusters under random faults, for SECONDS=300"
 	@echo "make bench      compare the speed with Apache Kafka's (up to an hour); make bench-capacity, per core (20 minutes)"
 	@echo
@@ -112,25 +112,21 @@ test-all: setup
 	$(PYTEST) -m 'not extended and not long'
 	$(PYTEST) -n $$(($(WORKERS) + 1)) -m 'extended and not long'
 
-LONG ?= long
+# SHARDS='zookeeper docker' selects shards of tests/shards/table.py.
 long: setup
 	$(INSTALL) -e '.[zookeeper]'
-	$(PYTEST) -m '$(LONG)'
+	$(BIN)/python -m tests.shards --workers $(WORKERS) $(SHARDS)
 
 # These three also install the tools that their tests need.
 ci:
 	.ci/run
 
 ci-long:
-	.ci/run long
+	.ci/run long $(SHARDS)
 
 test-macos: check unit
 	command -v kcat > /dev/null || brew install kcat
 	$(BIN)/pytest tests/features/pytest_plugin tests/features/clients tests/features/cluster tests/packaging/test_*.py
-
-# The long tests that `make ci-long` leaves out. They fail without a running Docker.
-ci-docker: setup
-	CI=true $(BIN)/pytest -n 0 -m docker
 
 unit: setup-test
 	$(PYTEST) -m 'not extended and not long' tests/unit

@@ -1,4 +1,4 @@
-# The checks that a change must pass. The nightly and the release workflow call this one too.
+# The checks that a change must pass. The release workflow calls this one too.
 name: Linux
 
 on:
@@ -6,11 +6,6 @@ on:
     branches: [main]
   pull_request:
   workflow_call:
-    inputs:
-      target:
-        description: The target of make
-        type: string
-        default: ci
 
 permissions:
   contents: read
@@ -18,7 +13,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ inputs.target == 'ci-long' && 300 || 60 }}
+    timeout-minutes: 60
     # .ci/run installs Debian's packages as root. Tests mount small disks and create network namespaces, and wait for
     # orphaned processes to be reaped.
     container:
@@ -30,13 +25,10 @@ jobs:
           persist-credentials: false
           fetch-depth: 0 # A test compares the current code with the previous release's commit.
       - uses: mamba-org/setup-micromamba@v3
-      - run: make "$TARGET"
-        env:
-          TARGET: ${{ inputs.target || 'ci' }}
+      - run: make ci
 
   # As a newcomer runs the tests: without root, and on the newest Python.
   ordinary-user:
-    if: inputs.target != 'ci-long'
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
@@ -48,19 +40,3 @@ jobs:
           python-version: "3.x"
           check-latest: true
       - run: make test
-
-  # The container of the first job has no Docker, but the runner itself has.
-  docker:
-    if: inputs.target == 'ci-long'
-    runs-on: ubuntu-24.04
-    timeout-minutes: 120
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          persist-credentials: false
-          fetch-depth: 0 # A test upgrades from the last release's commit.
-      - uses: actions/setup-python@v6
-        with:
-          python-version: "3.11"
-      - uses: mamba-org/setup-micromamba@v3
-      - run: make ci-docker

@@ -11,9 +11,7 @@ permissions:
 
 jobs:
   long:
-    uses: ./.github/workflows/linux.yml
-    with:
-      target: ci-long
+    uses: ./.github/workflows/long.yml
 
   build:
     uses: ./.github/workflows/build.yml

@@ -1,6 +1,6 @@
-# Publishes a tag. CONTRIBUTING.md says what the repository needs for that. Only the last four jobs can write anywhere,
-# and they install no dependencies. They run one after another, and PyPI comes last, because only its uploads cannot be
-# replaced.
+# Publishes a tag. ops/release/README.md says what the repository needs for that. Only the last four jobs can write
+# anywhere, and they install no dependencies. They run one after another, and PyPI comes last, because only its uploads
+# cannot be replaced.
 name: Release
 
 on:
@@ -11,12 +11,12 @@ permissions: {}
 
 jobs:
   test:
-    strategy:
-      matrix:
-        target: [ci, ci-long]
     uses: ./.github/workflows/linux.yml
-    with:
-      target: ${{ matrix.target }}
+    permissions:
+      contents: read
+
+  long:
+    uses: ./.github/workflows/long.yml
     permissions:
       contents: read
 
@@ -28,7 +28,7 @@ jobs:
       contents: read
 
   containers:
-    needs: [test, build]
+    needs: [test, long, build]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     environment: release

@@ -1,4 +1,4 @@
-"""The tools behind `make release`, `make rehearse`, `make lock` and publishing. CONTRIBUTING.md has the procedure."""
+"""The tools behind `make release`, `make rehearse`, `make lock` and publishing. README.md here has the procedure."""
 
 from pathlib import Path
 

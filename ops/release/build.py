@@ -56,6 +56,15 @@ def check_tools() -> None:
     require("the package needs micromamba", "micromamba", "--version")
 
 
+def report_shards() -> None:
+    """Prints which shards of `make long` have passed since the previous release.
+
+    A missing shard does not stop the build: the nightly rehearsal builds any commit, and the workflow for a tag runs
+    all shards itself before it publishes.
+    """
+    print(run(sys.executable, "-m", "tests.shards", "--status"), end="", flush=True)
+
+
 def audit_libraries(version: str) -> None:
     """Only the build of a tag can be published. Other builds must also work behind a mirror, which has no such data."""
     if RELEASE.fullmatch(version):
@@ -143,6 +152,7 @@ def check_version(artifact: str, output: str, version: str) -> None:
 def build(tag: str | None, scratch: Path) -> str:
     version = build_version()
     check_sources(version, tag)
+    report_shards()
     check_tools()
     audit_libraries(version)
     shutil.rmtree(OUTPUT, ignore_errors=True)

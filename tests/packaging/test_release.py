@@ -12,7 +12,9 @@ from ops.release import ReleaseError, build, lock, publish
 from ops.release.versions import changelog_problem, chart_version, image_tag, outdated_copies
 from protocol import exchange
 from tests.packaging.programs import ROOT, commit_all, run
+from tests.shards.table import NAMES as SHARDS
 from tests.support.needs import needs, needs_docker, needs_tool
+from tests.support.releases import PREVIOUS_RELEASE, resolve_commit
 
 
 def test_the_chart_and_the_manual_have_the_version_of_the_package():
@@ -22,6 +24,16 @@ def test_the_chart_and_the_manual_have_the_version_of_the_package():
 
 def test_the_changelog_agrees_with_the_version():
     assert changelog_problem(__version__, (ROOT / "CHANGELOG.md").read_text()) is None
+
+
+@pytest.mark.extended
+def test_the_previous_release_of_the_tests_is_that_of_the_changelog():
+    """Otherwise the soak test would upgrade from an older release, and outdated records of shards would count."""
+    source = run("git", "show", f"{resolve_commit(PREVIOUS_RELEASE)}:common/version.py", cwd=ROOT)
+    [version] = re.findall(r'(?m)^__version__ = "(.+)"', source)
+    released = re.findall(r"(?m)^## (\d\S+)", (ROOT / "CHANGELOG.md").read_text())
+    # The commit of a release cannot name itself, so it still names the release before it.
+    assert version in (released[:2] if __version__ == released[0] else released[:1])
 
 
 @pytest.mark.parametrize(
@@ -95,6 +107,14 @@ def test_a_tag_needs_the_address_of_the_repository(monkeypatch):
     build.check_sources("1.2.0", "v1.2.0")
 
 
+def test_a_release_reports_every_shard_before_it_builds(monkeypatch, tmp_path, capsys):
+    monkeypatch.setattr(build, "check_sources", lambda *_: None)
+    monkeypatch.setenv("PATH", str(tmp_path))  # Without git, no record can be confirmed.
+    with pytest.raises(ReleaseError):
+        build.build(None, tmp_path)
+    assert f"make long SHARDS='{' '.join(SHARDS)}'" in capsys.readouterr().out
+
+
 def test_a_build_that_can_be_published_needs_the_audit(monkeypatch, tmp_path, capsys):
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(ReleaseError, match="make"):
@@ -147,12 +167,13 @@ def read_workflow(name):
 def test_publishing_waits_for_the_long_tests_and_both_images_and_pypi_comes_last():
     jobs = read_workflow("release")["jobs"]
     assert {name: job["needs"] for name, job in jobs.items() if "needs" in job} == {
-        "containers": ["test", "build"],
+        "containers": ["test", "long", "build"],
         "packages": "containers",
         "pages": "packages",
         "python": ["packages", "pages"],
     }
-    assert jobs["test"]["strategy"]["matrix"]["target"] == ["ci", "ci-long"]
+    assert jobs["test"]["uses"] == "./.github/workflows/linux.yml"
+    assert jobs["long"]["uses"] == read_workflow("nightly")["jobs"]["long"]["uses"] == "./.github/workflows/long.yml"
     builds = read_workflow("build")["jobs"]["build"]["strategy"]["matrix"]["include"]
     assert tuple(each["architecture"] for each in builds) == publish.ARCHITECTURES
 
@@ -179,11 +200,9 @@ def test_all_workflows_use_the_same_version_of_an_action():
     assert len(used) == len({action for action, _ in used}) > 5
 
 
-def test_docker_and_an_ordinary_user_have_jobs_outside_the_container():
-    jobs = yaml.safe_load((ROOT / ".github" / "workflows" / "linux.yml").read_text())["jobs"]
-    on_runner = {job["steps"][-1]["run"]: job["if"] for job in jobs.values() if "container" not in job}
-    assert on_runner == {"make test": "inputs.target != 'ci-long'", "make ci-docker": "inputs.target == 'ci-long'"}
-    assert "LONG='long and not docker'" in (ROOT / ".ci" / "run").read_text()
+def test_each_change_is_tested_in_the_container_and_by_an_ordinary_user():
+    jobs = read_workflow("linux")["jobs"].values()
+    assert {job["steps"][-1]["run"]: "container" in job for job in jobs} == {"make ci": True, "make test": False}
 
 
 def test_a_test_without_the_mark_cannot_use_docker():
@@ -201,7 +220,7 @@ def test_workflows_run_only_make_and_write_only_to_publish():
             permissions = job.get("permissions", workflow["permissions"])
             if scopes := [scope for scope, access in permissions.items() if access == "write"]:
                 writers[f"{path.stem} {name}"] = scopes
-    assert {re.fullmatch(r"make (\S+)( \w+=\S+)*", command)[1] for command in commands} - targets == {'"$TARGET"'}
+    assert {re.fullmatch(r"make (\S+)( \w+=\S+)*", command)[1] for command in commands} - targets == set()
     assert writers == {
         "release python": ["id-token"],
         "release containers": ["packages"],

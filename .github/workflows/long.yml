@@ -1,0 +1,70 @@
+# Runs the shards of `make long` side by side. The nightly and the release workflow call this one.
+# tests/shards/table.py defines the shards, and a test checks that these lists match it.
+name: Long tests
+
+on:
+  workflow_call:
+
+permissions:
+  contents: read
+
+jobs:
+  container:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        shard:
+          - client-events
+          - incidents
+          - simulation
+          - disk-faults
+          - cluster
+          - setup
+          - setup-sequences
+          - gateway
+          - clients
+          - zookeeper
+          - kafka
+          - kafka-oracle
+          - packaging
+          - kubernetes
+          - other
+          - mutants
+          - oldest-libraries
+    # The container is that of linux.yml. Kubernetes starts containers inside it, so it also needs the host's cgroups,
+    # and a temporary folder that is not on overlayfs.
+    container:
+      image: python:3.11-bookworm
+      options: --privileged --init ${{ matrix.shard == 'kubernetes' && '--cgroupns host --volume /tmp' || '' }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+          fetch-depth: 0 # Tests upgrade from the commits of earlier releases.
+      - uses: mamba-org/setup-micromamba@v3
+      - run: make ci-long SHARDS="$SHARD"
+        env:
+          SHARD: ${{ matrix.shard }}
+
+  # The container of the first job has no Docker, but the runner itself has.
+  docker:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [docker, docker-setup]
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+          fetch-depth: 0
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.11"
+      - uses: mamba-org/setup-micromamba@v3
+      - run: make long SHARDS="$SHARD"
+        env:
+          SHARD: ${{ matrix.shard }}

@@ -1,0 +1,5 @@
+import sys
+
+from tests.shards.runner import main
+
+sys.exit(main())
