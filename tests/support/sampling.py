@@ -1,30 +1,21 @@
-"""A pytest plugin for the option `--sample`, with which `make test` runs a part of the tests without a mark.
+"""A pytest plugin for the option `--sample`, with which `make test` runs fewer cases of the tests without a mark.
 
-The sample depends only on the names and the order of the tests, so it is the same in every run and on every worker.
-`make test-all` runs all of these tests.
+The sample has every test function. It depends only on the names of the cases, so it is the same in every run and on
+every worker. `make test-all` runs all cases.
 """
 
 import hashlib
-import math
 from collections import defaultdict
 
 import pytest
 from hypothesis import settings
 
+from tests.faults.mutation.guards import GUARDS
+
 EXAMPLES_MAX = 10
 """The limit for a test with Hypothesis."""
-SHARE_OUTSIDE_CORE = 1 / 4
-"""The share of a file's test functions that is kept outside the core."""
-OUTSIDE_CORE = (
-    *(f"tests/unit/{each}/" for each in ("admin", "client", "commands", "config", "fsck", "gateway", "restore")),
-    *(f"tests/unit/{each}/" for each in ("schemas", "zookeeper")),
-    *(f"tests/unit/broker/{each}/" for each in ("backup", "lag", "series", "telemetry", "web")),
-    *(f"tests/features/{each}/" for each in ("apply", "console", "doctor", "pytest_plugin", "registry", "rest")),
-    *(f"tests/features/{each}/" for each in ("setup", "sql", "values")),
-    *(f"tests/features/clients/test_{each}.py" for each in ("configs", "diagnosis", "metrics")),
-)
-"""Commands and their client, settings, the gateway, backups and monitoring. Any other file keeps all of its functions,
-as a new folder does."""
+GUARD_TESTS = tuple(f"tests/unit/{path}" for paths, _ in GUARDS for path in paths)
+"""The files and folders that test the guards against data loss."""
 
 
 def pytest_addoption(parser):
@@ -44,15 +35,18 @@ def pytest_collection_modifyitems(config, items):
 
 
 def choose_sample(items):
-    files = defaultdict(lambda: defaultdict(list))
+    functions = defaultdict(list)
     for item in items:
-        files[item.nodeid.partition("::")[0]][item.parent, item.originalname].append(item)
+        functions[item.parent, item.originalname].append(item)
     chosen = set()
-    for path, functions in files.items():
-        # The first functions are kept, because they test the main use, and cannot depend on an omitted one.
-        count = math.ceil(len(functions) * (SHARE_OUTSIDE_CORE if path.startswith(OUTSIDE_CORE) else 1))
-        chosen.update(min(cases, key=_hash_name) for cases in list(functions.values())[:count])
+    for cases in functions.values():
+        chosen.update(cases if _needs_all_cases(cases[0]) else [min(cases, key=_hash_name)])
     return chosen
+
+
+def _needs_all_cases(item):
+    """Each case of a guard's test checks another condition of the guard, unless the cases are random seeds."""
+    return item.nodeid.startswith(GUARD_TESTS) and "seed" not in item.fixturenames
 
 
 def _hash_name(item):

@@ -1,13 +1,15 @@
 """The sample of `make test`, as pytest runs it in a small project."""
 
 import os
+import re
 import subprocess
 import sys
 
 import pytest
 
+from tests.support.marks import is_deselected
 from tests.support.node import ROOT
-from tests.support.sampling import EXAMPLES_MAX, OUTSIDE_CORE
+from tests.support.sampling import EXAMPLES_MAX, GUARD_TESTS
 from tests.support.waiting import DEADLINE_S
 
 HEADER = """
@@ -46,6 +48,13 @@ TestMachine = Machine.TestCase
 TestMachine.settings = settings(max_examples=30, stateful_step_count=2, deadline=None)
 """
 COMMAND = "\n".join(f"def test_{each}(): note('command {each}')" for each in "edcba")
+GUARD = """
+@pytest.mark.parametrize("condition", "abc")
+def test_conditions(condition): note(f"condition {condition}")
+
+@pytest.mark.parametrize("seed", range(5))
+def test_random(seed): note(f"random {seed}")
+"""
 
 
 def run_pytest(project, *options):
@@ -72,21 +81,24 @@ def select(calls, word):
 @pytest.fixture
 def project(tmp_path):
     (tmp_path / "pytest.ini").write_text("[pytest]\nmarkers = long")
-    for folder, source in (("raft", CORE), ("commands", COMMAND)):
-        (tmp_path / "tests" / "unit" / folder).mkdir(parents=True)
-        (tmp_path / "tests" / "unit" / folder / "test_example.py").write_text(HEADER + source)
+    sources = {"tests/unit/raft/test_a.py": CORE, "tests/unit/commands/test_b.py": COMMAND, GUARD_TESTS[0]: GUARD}
+    for path, source in sources.items():
+        (tmp_path / path).parent.mkdir(parents=True)
+        (tmp_path / path).write_text(HEADER + source)
     return tmp_path
 
 
 @pytest.mark.extended
-def test_the_sample_has_one_case_of_each_function_of_the_core_and_is_always_the_same(project):
+def test_the_sample_has_a_case_of_each_function_and_all_conditions_of_guards_and_is_always_the_same(project):
     calls = run_pytest(project, "--sample")
     assert len(select(calls, "seeds")) == 1
     assert select(calls, "marked") == ["0"]
     assert select(calls, "method") == ["1", "2"]
     assert len(select(calls, "example")) == EXAMPLES_MAX
     assert 0 < len(select(calls, "history")) < 30
-    assert select(calls, "command") == ["d", "e"]
+    assert select(calls, "command") == ["a", "b", "c", "d", "e"]
+    assert select(calls, "condition") == ["a", "b", "c"]
+    assert len(select(calls, "random")) == 1
     assert run_pytest(project, "--sample", "-n", "2", "--dist", "loadgroup") == calls
 
 
@@ -97,5 +109,12 @@ def test_without_the_option_all_tests_run(project):
     assert len(select(calls, "history")) >= 30
 
 
-def test_the_paths_outside_the_core_exist():
-    assert [each for each in OUTSIDE_CORE if not (ROOT / each).exists()] == []
+def test_make_test_runs_the_tests_of_each_guard_in_the_table_of_evidence():
+    table = (
+        (ROOT / "ARCHITECTURE.md").read_text().partition("\n## Evidence for destroying data")[2].partition("\n## ")[0]
+    )
+    paths = {f"tests/unit/{each}" for each in re.findall(r"`([\w/]+/test_\w+\.py)`", table)}
+    assert paths
+    assert [each for each in paths if not each.startswith(GUARD_TESTS)] == []
+    paths |= {each for each in GUARD_TESTS if not (ROOT / each).is_dir()}
+    assert [each for each in paths if is_deselected((ROOT / each).read_text(), "not extended and not long")] == []

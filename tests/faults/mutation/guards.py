@@ -140,7 +140,7 @@ GUARDS = [
         ],
     ),
     (
-        ["broker/replication/follower/test_truncation.py"],
+        ["broker/replication/follower/test_truncation.py", "broker/replication/follower/test_state_machine.py"],
         _of("broker.replication.follower.state_machine", "_truncation_for"),
     ),
     (

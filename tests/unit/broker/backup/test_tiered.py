@@ -20,8 +20,6 @@ from tests.unit.broker.backup.cluster import run
 from tests.unit.broker.backup.test_repair import ROOT, check_stays_damaged, flipped
 from tests.unit.broker.tiering.test_storage_manager import encrypted
 
-pytestmark = pytest.mark.extended
-
 TOPIC = {"remote.storage.enable": "true", "internal.segment.bytes": "200", "local.retention.ms": "600000"}
 
 

@@ -182,7 +182,6 @@ async def test_a_voter_stops_before_another_history_and_either_can_be_kept(clust
     await keep_one_history(cluster, kept, has_snapshot)
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("kept", ["own", "leader's"])
 def test_either_history_of_a_dynamic_quorum_can_be_kept(kept):
     cluster = RepairCluster(3)

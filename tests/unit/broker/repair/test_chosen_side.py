@@ -14,7 +14,6 @@ from tests.faults.simulation.clients import TOPIC
 from tests.support.choice_cluster import SHORT_LOCAL_RETENTION, TIERED, ChoiceCluster
 from tests.support.virtual_commands import run_command
 
-extended = pytest.mark.extended
 RESERVED_BYTES = 1 << 20
 
 
@@ -50,7 +49,6 @@ async def test_tiering_stops_at_the_difference_and_continues_with_the_chosen_sid
     assert await cluster.read() == list(kept.values())
 
 
-@extended
 @pytest.mark.parametrize(("step", "tiered_end"), [("copy_segment", 0), ("verify_segment", 24)])
 @on_nodes()
 async def test_a_difference_stops_an_upload_or_a_deletion_that_has_begun(cluster, step, tiered_end):
@@ -71,7 +69,6 @@ async def test_a_difference_stops_an_upload_or_a_deletion_that_has_begun(cluster
     assert list_local_starts(cluster) == [0, 0] and cluster.log(1).tiered_end_offset == tiered_end
 
 
-@extended
 @pytest.mark.parametrize("offset", [2, 20])
 @on_nodes()
 async def test_the_retention_of_the_topic_also_deletes_segments_that_wait(cluster, offset):
@@ -102,7 +99,6 @@ async def test_kept_records_that_tiered_storage_lacks_are_named_and_saved(cluste
     assert segments.items() <= cluster.store.objects.items()
 
 
-@extended
 @on_nodes()
 async def test_without_the_store_all_tiered_records_are_saved(cluster):
     await fill_and_tier(cluster)
@@ -113,7 +109,6 @@ async def test_without_the_store_all_tiered_records_are_saved(cluster):
     assert cluster.read_strays(2) == [{each: cluster.read_local(2)[each] for each in range(24)}]
 
 
-@extended
 @on_nodes(3)
 async def test_full_disks_have_a_way_out(cluster):
     await fill_and_tier(cluster)
@@ -137,7 +132,6 @@ async def test_full_disks_have_a_way_out(cluster):
     assert (await cluster.read())[3 : len(kept)] == list(kept.values())[3:]
 
 
-@extended
 @on_nodes()
 async def test_kept_records_without_room_are_given_up_only_on_request(cluster):
     await cluster.set(TIERED | {"internal.segment.bytes": 800_000})
@@ -152,7 +146,6 @@ async def test_kept_records_without_room_are_given_up_only_on_request(cluster):
     assert (code, row["result"], row["kept_path"]) == (0, "copied", None) and "not saved" in errors
 
 
-@extended
 @pytest.mark.parametrize("offsets", [(9,), (9, 26)])
 @on_nodes(3)
 async def test_a_leader_that_has_the_offset_only_in_tiered_storage_waits_too(cluster, offsets):
@@ -171,7 +164,6 @@ async def test_a_leader_that_has_the_offset_only_in_tiered_storage_waits_too(clu
     assert (await cluster.read())[26] == kept[26]
 
 
-@extended
 @on_nodes()
 async def test_waiting_segments_expire_only_after_the_remote_ones(cluster):
     await cluster.set(TIERED | {"retention.ms": 600_000})
@@ -185,7 +177,6 @@ async def test_waiting_segments_expire_only_after_the_remote_ones(cluster):
     assert cluster.log(1).log_start_offset == 0
 
 
-@extended
 @on_nodes()
 async def test_without_a_difference_only_copied_segments_expire(cluster):
     await fill_and_tier(cluster)
@@ -222,7 +213,6 @@ async def test_no_broker_calls_the_backup_ok_until_it_has_the_chosen_records(clu
     assert not any(each.broker.backup.uploaded_bytes for each in cluster.running)
 
 
-@extended
 @on_nodes()
 async def test_the_point_of_a_clean_stop_has_the_chosen_records(cluster):
     kept = await back_up_and_differ(cluster, 2)
@@ -232,7 +222,6 @@ async def test_the_point_of_a_clean_stop_has_the_chosen_records(cluster):
     assert cluster.read_restored() == kept
 
 
-@extended
 @on_nodes()
 async def test_the_backup_also_follows_a_reassignment_that_leaves_one_side(cluster):
     kept = await back_up_and_differ(cluster, 2)

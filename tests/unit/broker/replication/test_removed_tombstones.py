@@ -77,7 +77,6 @@ async def test_a_deleted_key_stays_deleted(cluster, caplog):
     assert not cluster.safeguards(3) and caplog.text.count(COPIES) == 1
 
 
-@pytest.mark.extended
 @on_cluster()
 async def test_an_outdated_log_that_is_a_side_of_a_difference_is_set_aside(cluster):
     saved = await delete_key(cluster)
@@ -88,7 +87,6 @@ async def test_an_outdated_log_that_is_a_side_of_a_difference_is_set_aside(clust
     assert cluster.folder(3).table() == TABLE and b"erased" in Folder(cluster.nodes[3].disk, f"/data/{stray}").table()
 
 
-@pytest.mark.extended
 @on_cluster()
 async def test_a_transaction_whose_marker_is_gone_does_not_stay_open(cluster):
     await cluster.set(COMPACTED, LEDGER)
@@ -153,7 +151,6 @@ async def test_the_old_log_stays_until_the_copy_is_complete(cluster):
     await cluster.until(lambda: folders(cluster) == [f"{TOPIC}-0"])
 
 
-@pytest.mark.extended
 @on_cluster()
 async def test_a_power_failure_at_any_step_of_the_exchange_keeps_one_log(cluster):
     saved = await delete_key(cluster)
@@ -181,7 +178,6 @@ async def test_a_power_failure_at_any_step_of_the_exchange_keeps_one_log(cluster
     assert step > 5
 
 
-@pytest.mark.extended
 @on_cluster()
 async def test_a_copy_is_given_up_when_its_topic_is_deleted(cluster):
     saved = await delete_key(cluster)
@@ -192,7 +188,6 @@ async def test_a_copy_is_given_up_when_its_topic_is_deleted(cluster):
         await cluster.until(lambda: not folders(cluster))
 
 
-@pytest.mark.extended
 @on_cluster()
 async def test_a_copy_starts_where_the_leader_does_and_waits_for_space(cluster, caplog):
     await cluster.put(b"trimmed", b"value")

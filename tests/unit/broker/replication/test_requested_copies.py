@@ -118,7 +118,6 @@ async def test_the_old_log_stays_without_space_or_under_another_leader(cluster):
     assert read_values(cluster, 3) == [*VALUES, b"later"]
 
 
-@pytest.mark.extended
 @on_cluster(3, {"log.flush.interval.messages": "1"})
 async def test_after_a_power_failure_during_the_exchange_a_missing_log_never_counts_as_complete(cluster):
     await cluster.write([b"kept"])
@@ -188,7 +187,6 @@ def test_only_a_follower_that_stays_out_of_sync_gets_a_shorter_log(
     assert not recopy._may_replace(new)
 
 
-@pytest.mark.extended
 def test_a_tiered_log_is_copied_from_the_leaders_first_local_offset():
     cluster = TieredCluster(2)
 

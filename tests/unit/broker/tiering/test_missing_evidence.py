@@ -20,8 +20,6 @@ from tests.support import requests_in_memory as requests
 from tests.support.virtual_cluster import DATA
 from tests.unit.broker.tiering.tiered_cluster import TOPIC, TieredCluster, on_cluster, values
 
-pytestmark = pytest.mark.extended
-
 EPOCHS_FILE = f"{DATA}/{TOPIC}-0/leader-epoch-checkpoint"
 STARTS_FILE = f"{DATA}/log-start-offset-checkpoint"
 KEEP_LOCAL = {"local.retention.bytes": "-2", "retention.ms": "-1"}

@@ -10,8 +10,6 @@ from tests.support.virtual_cluster import DATA
 from tests.unit.broker.tiering.test_missing_evidence import BROKER_RESOURCE, copy_and_keep, restart
 from tests.unit.broker.tiering.tiered_cluster import PREFIX, TOPIC, on_cluster, values
 
-pytestmark = pytest.mark.extended
-
 REPLACED = "tiered-store-replaced"
 MISSING = "remote-segments-missing"
 FORGOTTEN = {f"{DATA}/{TIERED_STORE}": b""}
