@@ -145,6 +145,7 @@ def test_a_decommission_is_safe_and_moves_only_the_replicas_that_must():
     assert min(outcomes["planned"], outcomes["refused"]) > len(SEEDS) / 10
 
 
+@pytest.mark.extended
 def test_the_fullest_broker_ends_within_a_tenth_of_the_mean():
     """Sizes surely allow that if no partition is larger than a tenth of the mean."""
     tried = 0
@@ -334,6 +335,7 @@ def test_a_refusal_names_the_brokers_that_do_not_count():
         plan_decommission(cordon(layout, [second]), [next(iter(layout.partitions.values())).replicas[0]])
 
 
+@pytest.mark.extended
 def test_plans_around_full_disks_are_safe_and_relieve_them():
     relieved = 0
     for seed in SEEDS:

@@ -62,6 +62,7 @@ def test_new_partitions_spread_as_far_as_they_can(seeds):
 
 
 @pytest.mark.parametrize("seeds", SEEDS)
+@pytest.mark.extended
 def test_a_rebalance_repairs_each_partition_and_then_moves_nothing(seeds):
     for seed in seeds:
         cluster = RandomCluster(seed)
@@ -72,6 +73,7 @@ def test_a_rebalance_repairs_each_partition_and_then_moves_nothing(seeds):
 
 
 @pytest.mark.parametrize("seeds", SEEDS)
+@pytest.mark.extended
 def test_no_other_plan_loses_a_machine_or_a_rack(seeds):
     for seed in seeds:
         cluster = RandomCluster(seed)

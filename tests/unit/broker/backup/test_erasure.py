@@ -2,6 +2,8 @@
 
 import asyncio
 
+import pytest
+
 from broker.backup import rewriting
 from protocol.messages.delete_records import DeleteRecordsRequest, DeleteRecordsResponse
 from tests.support import requests_in_memory as requests
@@ -57,6 +59,7 @@ async def test_deleted_records_leave_objects_that_others_keep_alive(cluster):
     check_intact(cluster)
 
 
+@pytest.mark.extended
 def test_a_compacted_value_leaves_the_backup_of_a_large_log_which_is_then_left_alone(monkeypatch):
     monkeypatch.setattr(rewriting, "COMPACTED_BYTES_MAX", 1000)
 

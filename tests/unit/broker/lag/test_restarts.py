@@ -9,6 +9,7 @@ from tests.faults.simulation.power_cluster import DURABLE, PowerCluster, try_com
 
 
 @pytest.mark.parametrize("size", [1, 3])
+@pytest.mark.extended
 def test_only_progress_ends_the_problem(size):
     cluster = PowerCluster(size, DURABLE | {"barnabas.lag.sample.interval.ms": "500", "barnabas.lag.stuck.ms": "4000"})
 

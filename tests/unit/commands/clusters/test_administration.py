@@ -5,6 +5,8 @@ from __future__ import annotations
 import argparse
 import asyncio
 
+import pytest
+
 from commands.clusters.names import names_of
 from protocol.acls import Operation, PatternType, Permission, ResourceType
 from protocol.messages.create_acls import CreateAclsRequest, CreateAclsResponse
@@ -26,6 +28,7 @@ FROM_A_NAME = CreateAclsRequest.AclCreation(
 PROPERTIES = {"authorizer.class.name": AUTHORIZER, "super.users": "User:ANONYMOUS"}
 
 
+@pytest.mark.extended
 def test_every_action_has_its_documented_effect() -> None:
     def run(bootstrap: str) -> list[str]:
         prepare(bootstrap)

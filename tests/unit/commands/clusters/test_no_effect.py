@@ -56,6 +56,7 @@ def on_a_node(test):
     LoopbackMachine().run(work)
 
 
+@pytest.mark.extended
 def test_commands_explain_themselves_on_standard_error():
     def test(bootstrap):
         for words, expected in SUCCESSES:

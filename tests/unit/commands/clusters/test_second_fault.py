@@ -6,6 +6,8 @@ import os
 import re
 from collections import Counter
 
+import pytest
+
 from tests.support.faulty_clusters import CORDONED, DEAD, FULL, MIN_ISR, RESTARTING, FaultyCluster, name_of
 from tests.support.lines import run_line
 
@@ -52,6 +54,7 @@ def test_can_stop_agrees_with_the_replicas_that_would_take_a_write_and_names_the
     assert min(outcomes[0], outcomes[1]) > len(SEEDS) / 20
 
 
+@pytest.mark.extended
 def test_rebalance_relieves_full_disks_or_says_why_not():
     outcomes = Counter()
     for seed in SEEDS:
@@ -84,6 +87,7 @@ def test_rebalance_relieves_full_disks_or_says_why_not():
     assert min(outcomes[each] for each in ("refused", "stays full", "relieved")) > len(SEEDS) / 30, outcomes
 
 
+@pytest.mark.extended
 def test_decommission_empties_the_broker_or_names_each_broker_that_does_not_count():
     outcomes = Counter()
     for seed in SEEDS:

@@ -148,6 +148,7 @@ def test_verify_fails_on_damage(url, run, tmp_path):
     assert run("backup", "verify", url, code=1) == f"barnabas: data/{lost.name} is missing from the backup\n"
 
 
+@pytest.mark.extended
 def test_lost_offsets_are_listed_as_text_and_as_json(url, run, tmp_path):
     lost = max((tmp_path / "backup/data").iterdir())
     lost.unlink()
@@ -163,6 +164,7 @@ def test_lost_offsets_are_listed_as_text_and_as_json(url, run, tmp_path):
         assert run("consume", "orders", "-e", "-f", "%o,", "-b", node.bootstrap) == "0,1,", "it reaches the end"
 
 
+@pytest.mark.extended
 def test_a_deleted_topic_is_found_in_the_list_and_copied_alone(run, tmp_path):
     backup = BackupBuilder()
     for name in ("orders", "order-events", "debug"):

@@ -64,6 +64,7 @@ def test_strict_verifier_accepts_certificates_that_outlive_the_cluster(tmp_path,
 
 
 @given(st.text("ab=: #\\\n\r"), st.dictionaries(st.sampled_from("abc"), st.none() | st.text()))
+@pytest.mark.extended
 def test_setting_properties_changes_no_other_key(text, changes):
     def parse(text):
         return {each.key: each.value for each in parse_properties(text) if each.key == each.key.strip()}

@@ -153,6 +153,7 @@ _STEPS = st.one_of(
 
 @settings(max_examples=20)
 @given(st.lists(st.tuples(_STEPS, st.booleans()), min_size=10, max_size=25))
+@pytest.mark.extended
 def test_compaction_changes_no_answer_and_no_id_is_given_twice(
     steps: list[tuple[tuple[str, str, int | None], bool]],
 ) -> None:

@@ -59,6 +59,7 @@ def test_a_reference_is_in_the_context_of_its_schema(registry: InMemory) -> None
 
 
 @pytest.mark.parametrize(("length", "words"), [(3, "cycle"), (10_000, "limit of 1,000 references")])
+@pytest.mark.extended
 def test_a_circle_in_the_topic_is_refused(registry: InMemory, length: int, words: str) -> None:
     for number in range(length):
         after = (number + 1) % length
