@@ -76,6 +76,16 @@ class NodeConfigRules:
         found = _KEYS.get(resource_type, {}).get(key)
         return format_value(found.default) if found is not None else None
 
+    def inherited_value(
+        self, resource: ConfigResource, key: str, broker: Mapping[str, str], cluster: Mapping[str, str]
+    ) -> str | None:
+        """Only the broker that forwards a change knows its file; see `incremental_alter_configs.py` of the handlers."""
+        if resource.type == ResourceType.TOPIC:
+            return self.topic_value(key, {}, broker, cluster)
+        static = self._layers.static
+        own_file = static.original if resource.name in ("", str(static.node_id)) else {}
+        return cluster.get(key, own_file.get(key))
+
     def topic_value(
         self, key: str, topic: Mapping[str, str], broker: Mapping[str, str], cluster: Mapping[str, str]
     ) -> str:

@@ -50,6 +50,8 @@ class ConfigOperation(IntEnum):
     SUBTRACT = 3
 
 
+LIST_OPERATIONS = (ConfigOperation.APPEND, ConfigOperation.SUBTRACT)
+
 Operations = Mapping[str, tuple[int, str | None]]
 
 
@@ -106,13 +108,23 @@ def altered_records(view: ControllerView, resource: ConfigResource, operations: 
     """Returns the records of an incremental change to a resource that exists."""
     current = view.image.configs.of(resource)
     new_values = {
-        key: operate(view.rules, resource.type, key, operation, value, current.get(key))
+        key: operate(view.rules, resource.type, key, operation, value, _find_list(view, resource, key, operation))
         for key, (operation, value) in operations.items()
     }
     records = _change_records(resource, current, new_values)
     _validate(view, resource, current, new_values)
     _check_exists(view, resource)
     return records
+
+
+def _find_list(view: ControllerView, resource: ConfigResource, key: str, operation: int) -> str | None:
+    """Returns the list that an operation changes: the resource's own, or else the one that it inherits."""
+    if operation not in LIST_OPERATIONS or not view.rules.is_list(resource.type, key):
+        return None
+    configs = view.image.configs
+    if (own := configs.of(resource).get(key)) is not None:
+        return own
+    return view.rules.inherited_value(resource, key, configs.of_broker(view.settings.node_id), configs.of_cluster())
 
 
 def set_records(view: ControllerView, resource: ConfigResource, operations: Operations) -> list[VersionedRecord]:
@@ -174,20 +186,18 @@ def operate(
         return None
     if operation == ConfigOperation.SET:
         return value
-    if operation not in (ConfigOperation.APPEND, ConfigOperation.SUBTRACT):
+    if operation not in LIST_OPERATIONS:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"{operation} is not a valid config operation.")
     if not rules.is_list(resource_type, key):
         raise ApiError(ErrorCode.INVALID_CONFIG, f"Nothing can be added to or taken from {key}: it is not a list.")
     if current is None:
         current = rules.default_value(resource_type, key)
-    entries = [entry for entry in (current or "").split(",") if entry]
-    for entry in (value or "").split(","):
-        if operation == ConfigOperation.SUBTRACT:
-            if entry in entries:
-                entries.remove(entry)
-        elif entry not in entries:
-            entries.append(entry)
-    return ",".join(entries)
+    # A list is parsed without the blanks around its entries and without repetitions, so it is changed that way too.
+    entries = [entry.strip() for entry in (current or "").split(",") if entry.strip()]
+    given = [entry.strip() for entry in (value or "").split(",")]
+    if operation == ConfigOperation.SUBTRACT:
+        return ",".join(dict.fromkeys(entry for entry in entries if entry not in given))
+    return ",".join(dict.fromkeys([*entries, *given]))
 
 
 def _change_records(

@@ -61,6 +61,12 @@ class ListRules(Protocol):
 class ConfigRules(ListRules, Protocol):
     """The controller's rules for configuration keys."""
 
+    def inherited_value(
+        self, resource: ConfigResource, key: str, broker: Mapping[str, str], cluster: Mapping[str, str]
+    ) -> str | None:
+        """Returns the value that a resource has while it does not set the key. None stands for the built-in default."""
+        ...
+
     def validate(
         self,
         resource: ConfigResource,

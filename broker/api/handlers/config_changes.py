@@ -83,7 +83,7 @@ async def _alter_stores(
             stored = stored_settings(resource.resource_name, context)
             try:
                 _authorize(resource, context)
-                settings = settings_after(resource, stored)
+                settings = settings_after(resource, stored, context)
                 wanted = context.node.dynamic_config.layers.after(settings, stored, is_cluster_default=False)
                 await context.node.dynamic_config.check_stores(wanted)
             except ConfigError as error:
@@ -191,11 +191,14 @@ def stored_settings(name: str, context: RequestContext) -> dict[str, str]:
     return usable_settings(stored, is_cluster_default=not name)
 
 
-def altered_settings(stored: Mapping[str, str], changes: Sequence[tuple[str, int, str | None]]) -> dict[str, str]:
+def altered_settings(
+    stored: Mapping[str, str], changes: Sequence[tuple[str, int, str | None]], cluster_default: Mapping[str, str]
+) -> dict[str, str]:
     """Returns a broker's settings after incremental changes, each of which is (name, operation, value)."""
     settings = dict(stored)
     for name, operation, value in changes:
-        new = operate(NodeConfigRules, ResourceType.BROKER, name, operation, value, settings.get(name))
+        current = settings.get(name, cluster_default.get(name))
+        new = operate(NodeConfigRules, ResourceType.BROKER, name, operation, value, current)
         if new is None:
             settings.pop(name, None)
         else:
@@ -203,10 +206,11 @@ def altered_settings(stored: Mapping[str, str], changes: Sequence[tuple[str, int
     return settings
 
 
-def settings_after(resource: BrokerChange, stored: Mapping[str, str]) -> dict[str, str]:
+def settings_after(resource: BrokerChange, stored: Mapping[str, str], context: RequestContext) -> dict[str, str]:
     """Returns the settings that a broker would have after a change."""
     if isinstance(resource, IncrementalAlterConfigsRequest.AlterConfigsResource):
-        return altered_settings(stored, [(each.name, each.config_operation, each.value) for each in resource.configs])
+        changes = [(each.name, each.config_operation, each.value) for each in resource.configs]
+        return altered_settings(stored, changes, context.node.dynamic_config.layers.cluster_default)
     return {each.name: each.value for each in resource.configs if each.value is not None}
 
 
@@ -216,7 +220,7 @@ def check_broker(resource: BrokerChange, context: RequestContext) -> None:
     if name:
         check_own_id(name, context)
     stored, layers = stored_settings(name, context), context.node.dynamic_config.layers
-    settings = settings_after(resource, stored)
+    settings = settings_after(resource, stored, context)
     try:
         layers.check_broker(settings, stored, is_cluster_default=not name)
     except ConfigError as error:

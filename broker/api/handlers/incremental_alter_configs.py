@@ -12,7 +12,8 @@ from collections.abc import Sequence
 from broker.api.handlers import broker_loggers
 from broker.api.handlers.config_changes import alter, check_broker, check_kind, check_own_id
 from broker.api.handlers.context import HandlerResult, RequestContext
-from broker.controller.configs import check_keys, check_values, lacks_value
+from broker.controller.config_rules import NodeConfigRules
+from broker.controller.configs import LIST_OPERATIONS, ConfigOperation, check_keys, check_values, lacks_value, operate
 from broker.metadata.image import ResourceType
 from broker.security import audit
 from common.audit import logger as audit_logger
@@ -25,12 +26,35 @@ Resource = IncrementalAlterConfigsRequest.AlterConfigsResource
 
 
 def handle(request: IncrementalAlterConfigsRequest, context: RequestContext) -> HandlerResult:
+    for resource in request.resources:
+        if resource.resource_type == ResourceType.BROKER:
+            _resolve_lists_from_file(resource, context)
     return alter(
         request,
         IncrementalAlterConfigsResponse,
         lambda resource: _handle_locally(resource, request.validate_only, context),
         context,
     )
+
+
+def _resolve_lists_from_file(resource: Resource, context: RequestContext) -> None:
+    """Turns APPEND and SUBTRACT into SET for the lists that come from this broker's file, which the controller lacks.
+
+    The controller changes all other lists itself, so that concurrent changes do not overwrite each other.
+    """
+    layers = context.node.dynamic_config.layers
+    for each in resource.configs:
+        in_file = layers.static.original.get(each.name)
+        if (
+            each.config_operation in LIST_OPERATIONS
+            and each.value is not None
+            and in_file is not None
+            and NodeConfigRules.is_list(ResourceType.BROKER, each.name)
+            and each.name not in layers.cluster_default
+            and not (resource.resource_name and each.name in layers.broker)
+        ):
+            operation, each.config_operation = each.config_operation, ConfigOperation.SET
+            each.value = operate(NodeConfigRules, ResourceType.BROKER, each.name, operation, each.value, in_file)
 
 
 def _handle_locally(resource: Resource, validate_only: bool, context: RequestContext) -> bool:

@@ -70,6 +70,20 @@ def test_appending_begins_with_the_default() -> None:
     assert (records, codes) == ([topic_config("cleanup.policy", "delete,compact")], [0])
 
 
+@pytest.mark.parametrize(
+    ("stored", "operation", "value", "written"),
+    [
+        ("compact, delete", SUBTRACT, "delete", "compact"),
+        ("delete,compact,delete", SUBTRACT, " delete ", "compact"),
+        (" compact", APPEND, "compact, delete", "compact,delete"),
+    ],
+)
+def test_a_list_is_changed_as_it_is_parsed(stored, operation, value, written):
+    view = view_of(*BASE, config_record(TOPIC, "t", "cleanup.policy", stored))
+    result = alter(view, alteration(TOPIC, "t", ("cleanup.policy", operation, value)))
+    assert result == ([topic_config("cleanup.policy", written)], [0])
+
+
 def test_unchanged_values_are_not_written_except_for_brokers() -> None:
     view = view_of(*BASE, config_record(BROKER, "1", "log.retention.ms", "9"))
     assert alter(view, alteration(TOPIC, "t", ("retention.ms", SET, "10"), ("flush.ms", DELETE, None))) == ([], [0])
