@@ -59,6 +59,7 @@ from common.host_name import own_host_name
 from config.authorizer import allows_without_acl, has_authorizer, super_users
 from config.listeners import SECURITY_PROTOCOLS, Endpoint
 from config.node_config import NodeConfig
+from config.single_node import is_single_node
 from protocol.errors import DecodeError, StorageError
 from protocol.extensions.client_access import RegistryStatus
 from protocol.extensions.forecast_status import ForecastStatus
@@ -262,11 +263,17 @@ class Node:
         await environment.executor.run(set_logs_aside, choice, image, self._config, self.directories, environment)
 
     def _refuse_lost_quorum(self) -> None:
-        """Raises StartupError if the quorum consists of this node alone and knows it by another directory.
+        """Raises StartupError if the quorum consists of this node alone, and does not know it as its voter.
 
         The node would then wait for itself forever.
         """
         voters = self.quorum.raft.voters
+        if not voters.ids and self.quorum.metadata_log.end_offset and is_single_node(self._config):
+            raise StartupError(
+                f"{self._config.metadata_log_dir} was formatted with controller.quorum.voters, and needs that setting "
+                "at every start. Start the node with its former settings, including a line such as "
+                f"controller.quorum.voters={self._config.node_id}@127.0.0.1:9093"
+            )
         own_key = ReplicaKey.of(self._config.node_id, self._logs.metadata_directory_id)
         if voters.ids == [self._config.node_id] and not voters.is_only_voter(own_key):
             raise StartupError(

@@ -61,10 +61,9 @@ def _without_id(meta_properties: Path) -> None:
     meta_properties.write_text("\n".join(line for line in lines if not line.startswith("directory.id=")) + "\n")
 
 
-def test_directories_from_before_they_had_ids_get_them(tmp_path: Path) -> None:
-    """In a static quorum, as all were at that time."""
+def _static_quorum() -> dict[str, str]:
     (controller_port,) = free_ports(1)
-    static = {
+    return {
         "node.id": "1",
         "process.roles": "broker,controller",
         "listeners": f"PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:{controller_port}",
@@ -72,7 +71,11 @@ def test_directories_from_before_they_had_ids_get_them(tmp_path: Path) -> None:
         "controller.quorum.voters": f"1@127.0.0.1:{controller_port}",
         "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
     }
-    with running_node(tmp_path, static) as node:
+
+
+def test_directories_from_before_they_had_ids_get_them(tmp_path: Path) -> None:
+    """In a static quorum, as all were at that time."""
+    with running_node(tmp_path, _static_quorum()) as node:
         node.stop()
         meta_properties = node.data / "meta.properties"
         _without_id(meta_properties)
@@ -81,6 +84,13 @@ def test_directories_from_before_they_had_ids_get_them(tmp_path: Path) -> None:
         assert "directory.id=" in first
         node.restart()
         assert meta_properties.read_text() == first
+
+
+def test_a_static_quorum_without_its_setting_is_refused(tmp_path: Path) -> None:
+    node = BarnabasNode(tmp_path, _static_quorum())
+    assert node.start().stop() == 0
+    assert "needs that setting at every start" in _reason(BarnabasNode(tmp_path))
+    assert node.start().stop() == 0
 
 
 def test_a_directory_that_the_quorum_does_not_know_is_refused(tmp_path: Path) -> None:
