@@ -16,6 +16,10 @@ Here later batches get the same error until the first one is resent.
 It may never be: the Java producer drops a batch after delivery.timeout.ms and sends later ones with their existing
 sequences, or the batch was written to a topic that has since been recreated. But clients always resend from the first
 batch that they still have. So a producer that repeatedly starts with a later batch has no earlier one.
+
+A first batch that is too large can be overtaken in the same way, because the Java producer splits and resends it. Other
+clients drop it and continue, and would drop later batches that got its error. So those that may already be in flight
+get a retriable error, and only once: the Java producer retries none of them before the parts of the first are written.
 """
 
 from __future__ import annotations
@@ -28,6 +32,7 @@ from protocol.ids import TopicPartition, Uuid
 from protocol.records.batch import RecordBatch, read_batch
 from protocol.records.record import SEQUENCE_MAX, decrement_sequence, increment_sequence
 from storage.log import Log
+from storage.producer_entry import BATCHES_RETAINED
 
 PASSING: Final = frozenset(
     {
@@ -44,6 +49,9 @@ and continues after the gap learns of the gap after this time."""
 BEGINNINGS: Final = 3
 """After this many starts with the same batch, earlier batches count as abandoned. Once is not enough, because late
 requests from a lost connection look the same."""
+AWAITS_SPLIT: Final = ErrorCode.NOT_ENOUGH_REPLICAS
+"""The error for batches behind one that is too large. Every client retries after it, and knows that nothing was
+written."""
 REFUSALS_MAX: Final = 10_000
 
 _Key = tuple[str | Uuid, int, int, int]
@@ -65,6 +73,9 @@ class _Rejection:
     def covers(self, sequence: int) -> bool:
         return _distance(self.first, sequence) <= _distance(self.first, self.last)
 
+    def holds_back(self, sequence: int) -> bool:
+        return _is_behind(sequence, self.first)
+
     def add(self, sequence: int) -> None:
         if _is_behind(sequence, self.last):
             self.last = sequence
@@ -82,6 +93,23 @@ class _Rejection:
                 if _is_behind(sequence, self.last):
                     self.last = sequence
         self._latest = sequence
+
+
+class _OversizedBatch(_Rejection):
+    """A batch that was too large, which its producer either splits or drops."""
+
+    __slots__ = ("_held",)
+
+    def __init__(self, first: int, until_s: float) -> None:
+        super().__init__(first, AWAITS_SPLIT, until_s)
+        self._held: set[int] = set()
+
+    def holds_back(self, sequence: int) -> bool:
+        may_be_in_flight = sequence not in self._held and len(self._held) < BATCHES_RETAINED - 1
+        return may_be_in_flight and super().holds_back(sequence)
+
+    def came(self, sequence: int) -> None:
+        self._held.add(sequence)
 
 
 class LeaderReplica(Protocol):
@@ -103,13 +131,13 @@ class RejectedBatches:
         if not _is_idempotent(batch) or replica.log.producer_state.knows_next_sequence(batch.producer_id):
             return
         refusal = self._pending_rejection(replica, batch)
-        if refusal is not None and _is_behind(batch.base_sequence, refusal.first):
+        if refusal is not None and refusal.holds_back(batch.base_sequence):
             message = f"producer {batch.producer_id} has to send sequence {refusal.first} first"
             raise ApiError(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, message)
 
     def reason(self, replica: LeaderReplica, records: memoryview | None, code: ErrorCode) -> ErrorCode:
         """Returns the error to send to the producer for records that were rejected with `code`."""
-        if code != ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER and code not in PASSING:
+        if code not in (ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.MESSAGE_TOO_LARGE) and code not in PASSING:
             return code
         batch = _first_batch(records)
         if batch is None or not _is_idempotent(batch):
@@ -119,7 +147,10 @@ class RejectedBatches:
             return code
         self._forget_old()
         refusal = self._pending_rejection(replica, batch)
-        if refusal is None:
+        if code == ErrorCode.MESSAGE_TOO_LARGE:
+            self._remember_oversized(replica, batch, refusal)
+            return code
+        if refusal is None or (isinstance(refusal, _OversizedBatch) and not refusal.holds_back(batch.base_sequence)):
             return code
         refusal.came(batch.base_sequence)
         return refusal.code
@@ -138,14 +169,25 @@ class RejectedBatches:
         if code in PASSING and (batch := _first_batch(records)) is not None and _is_idempotent(batch):
             self._add(_key(topic, partition, batch), batch.base_sequence, code)
 
+    def _remember_oversized(self, replica: LeaderReplica, batch: RecordBatch, pending: _Rejection | None) -> None:
+        # If the log knows the next sequence, it keeps the order by itself.
+        is_first = pending is None and not replica.log.producer_state.knows_next_sequence(batch.producer_id)
+        if is_first and batch.records_count > 1:
+            key = _key(replica.topic_partition.topic, replica.topic_partition.partition, batch)
+            self._store(key, _OversizedBatch(batch.base_sequence, self._monotonic() + REMEMBERED_S))
+
     def _add(self, key: _Key, sequence: int, code: ErrorCode) -> None:
         until_s = self._monotonic() + REMEMBERED_S
-        refusal = self.refusals.pop(key, None)
-        if refusal is None:
+        refusal = self.refusals.get(key)
+        if refusal is None or isinstance(refusal, _OversizedBatch):
             refusal = _Rejection(sequence, code, until_s)
         else:
             refusal.add(sequence)
             refusal.code, refusal.until_s = code, until_s
+        self._store(key, refusal)
+
+    def _store(self, key: _Key, refusal: _Rejection) -> None:
+        self.refusals.pop(key, None)
         self.refusals[key] = refusal
         if len(self.refusals) > REFUSALS_MAX:
             del self.refusals[next(iter(self.refusals))]

@@ -219,3 +219,33 @@ async def test_a_slow_disk_that_is_to_write_the_first_and_the_second(
     answers = [await client.receive(ProduceResponse, 12) for _ in requests]
     codes = [part.error_code for answer in answers for topic in answer.responses for part in topic.partition_responses]
     assert codes == [ErrorCode.NONE] * 5
+
+
+async def send_oversized(node, client, count):
+    """Creates the topic, and sends a new producer's first batch, which is too large for it."""
+    await node.create_topic("t", configs={"max.message.bytes": "1000"})
+    records = batch(*[b"x" * (2000 // count)] * count, producer_id=PRODUCER_ID, producer_epoch=0, base_sequence=0)
+    assert (await produce(client, "t", records, acks=1)).error_code == ErrorCode.MESSAGE_TOO_LARGE
+
+
+async def test_a_first_batch_that_is_split_is_not_overtaken(node, client):
+    await send_oversized(node, client, 2)
+    assert await codes_of(client, 2, 3, 4, 5) == [ErrorCode.NOT_ENOUGH_REPLICAS] * 4
+    assert await codes_of(client, *range(6)) == [ErrorCode.NONE] * 6
+    assert await codes_of(client, 7) == [ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER]
+
+
+@pytest.mark.parametrize(("held", "accepted"), [([2], [2, 3]), ([2, 3], [2, 3, 4]), ([2, 3, 4, 5], [6, 7])])
+async def test_a_producer_that_drops_its_oversized_batch_needs_at_most_one_retry(node, client, held, accepted):
+    await send_oversized(node, client, 2)
+    assert await codes_of(client, *held) == [ErrorCode.NOT_ENOUGH_REPLICAS] * len(held)
+    assert await codes_of(client, *accepted) == [ErrorCode.NONE] * len(accepted)
+
+
+async def test_nothing_waits_for_a_single_oversized_record_or_in_a_new_epoch(node, client):
+    await send_oversized(node, client, 1)
+    assert await codes_of(client, 1) == [ErrorCode.NONE]
+    records = batch(*[b"x" * 1000] * 2, producer_id=PRODUCER_ID, producer_epoch=0, base_sequence=2)
+    assert (await produce(client, "t", records, acks=1)).error_code == ErrorCode.MESSAGE_TOO_LARGE
+    assert await codes_of(client, 4) == [ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER], "the log knows the producer"
+    assert await codes_of(client, 0, epoch=1) == [ErrorCode.NONE]
