@@ -623,6 +623,8 @@ class LogDirectories:
         # A future log has no manifest, so it forgets its gaps if the node restarts during the move.
         future.producer_state.note_gap(max(current.producer_state.gap_end, current.first_dirty_offset or 0))
         future.producer_state.remove_others(current.producer_state.producers, current.log_end_offset)
+        if current.replay_offset is None:
+            future.producer_state.confirm_sequences(current.producer_state.list_certain_sequences())
         path = self.of(current).file(marked_name(topic_partition, DirectoryKind.DELETE, self._new_uuid()))
         self._rename(current, current.directory, path)
         current.moved_to(path)

@@ -105,7 +105,7 @@ class LogDirectory:
         is_implied = start_offset == log.segments[0].base_offset and not (log.config.is_tiered and start_offset)
         self._note(self.log_start_offsets, name, None if is_implied else start_offset)
         self._note(self.first_dirty_offsets, name, log.first_dirty_offset)
-        needs_manifest = bool(log.recovery_point or start_offset or log.holes)
+        needs_manifest = bool(log.recovery_point or start_offset or log.holes or log.producer_state.confirmed_offsets)
         # The move of a future log removes its old files without a checkpoint.
         is_listed = needs_manifest and log.directory == self.file(log_name(name))
         self._note(self.manifests, name, _manifest_of(log, 0 if is_implied else start_offset) if is_listed else None)
@@ -162,6 +162,7 @@ def _manifest_of(log: Log, start_offset: int) -> LogManifest:
         log.unconfirmed_tail,
         log.damage.find_lost_start(log.local_start_offset),
         log.producer_state.gap_end,
+        log.producer_state.confirmed_offsets,
     )
 
 

@@ -170,7 +170,8 @@ class LogLoader:
         has_remote_part = self._leader_epochs.begin_before(local_start_offset)
         producers_start = log_start_offset if has_remote_part else local_start_offset
         self._load_producers(segments, producers_start, log_end_offset, segments[-1].base_offset)
-        self._producer_state.note_gap(min(self._manifest.producers_gap_end, log_end_offset))
+        gap_end = min(self._manifest.producers_gap_end, log_end_offset)
+        self._producer_state.restore_gaps(gap_end, self._manifest.confirmed_producers)
         if segments[-1].indexes_changed:
             segments[-1].spill_indexes()
         # A node may load thousands of logs that are never used.

@@ -53,7 +53,8 @@ class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     unconfirmed_tail: UnconfirmedTail | None = None
     lost_start: LostStart | None = None
     producers_gap_end: int = 0
-    """See `ProducerState.gap_end`."""
+    confirmed_producers: Mapping[int, int] = {}
+    """See `ProducerState.gap_end` and `ProducerState.confirmed_offsets` for these two."""
 
     def without_deleted(self, names: Collection[str]) -> LogManifest:
         """Drops the segments that the node itself was deleting or replacing. `names` are those in the log's folder."""

@@ -39,6 +39,7 @@ class Tag(IntEnum):
     GROUP_BACKLOGS = 10_060
     WATCHED_GROUPS = 10_061
     SYNCED_MARKERS = 10_080
+    CERTAIN_SEQUENCES = 10_090
 
 
 def set_tag(message: Message, tag: Tag, value: bytes = b"") -> None:

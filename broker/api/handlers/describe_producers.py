@@ -1,14 +1,18 @@
 """DescribeProducers (API key 61), version 0: the producers and open transactions of local partitions (KIP-664).
 
+A follower also asks which of their sequences are certain (protocol/extensions/certain_sequences.py).
+
 Counterpart: KafkaApis.handleDescribeProducersRequest, UnifiedLog.activeProducers.
 """
 
 from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
-from broker.replication.replica_manager import ReplicaManager
+from broker.replication.replica import Replica
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.certain_sequences import CertainSequences
+from protocol.extensions.tags import Tag, encode_tag, read_tag
 from protocol.messages.describe_producers import DescribeProducersRequest, DescribeProducersResponse
 from protocol.topic_names import topic_name_problem
 from storage.producer_entry import ProducerStateEntry
@@ -20,18 +24,21 @@ Producer = DescribeProducersResponse.ProducerState
 def handle(request: DescribeProducersRequest, context: RequestContext) -> DescribeProducersResponse:
     valid = (topic for topic in request.topics if topic_name_problem(topic.name) is None)
     refused = context.refused(Operation.READ, ResourceType.TOPIC, valid, lambda topic: topic.name)
+    is_follower = read_tag(request, Tag.CERTAIN_SEQUENCES) is not None
     return DescribeProducersResponse(
         topics=[
             DescribeProducersResponse.TopicResponse(
                 name=topic.name,
-                partitions=[_describe(topic.name, index, refused, context) for index in topic.partition_indexes],
+                partitions=[
+                    _describe(topic.name, index, refused, context, is_follower) for index in topic.partition_indexes
+                ],
             )
             for topic in request.topics
         ]
     )
 
 
-def _describe(topic: str, index: int, refused: frozenset[str], context: RequestContext) -> Partition:
+def _describe(topic: str, index: int, refused: frozenset[str], context: RequestContext, is_follower: bool) -> Partition:
     problem = topic_name_problem(topic)
     if problem is not None:
         return _error_result(index, ErrorCode.INVALID_TOPIC_EXCEPTION, problem)
@@ -40,14 +47,22 @@ def _describe(topic: str, index: int, refused: frozenset[str], context: RequestC
     if topic not in context.node.metadata.image.topics.by_name:
         return _error_result(index, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, None)
     try:
-        producers = _producers(context.node.replicas, topic, index)
+        return _describe_replica(context.node.replicas.replica(topic, index), is_follower)
     except ApiError as error:
         return _error_result(index, error.code, error.message)
-    return Partition(partition_index=index, active_producers=producers)
 
 
-def _producers(replicas: ReplicaManager, topic: str, index: int) -> list[Producer]:
-    return [_producer(entry) for entry in list(replicas.replica(topic, index).log.producer_state.producers.values())]
+def _describe_replica(replica: Replica, is_follower: bool) -> Partition:
+    state = replica.log.producer_state
+    entries = list(state.producers.values())
+    result = Partition(
+        partition_index=replica.topic_partition.partition, active_producers=list(map(_producer, entries))
+    )
+    # A former leader may be copying the log again, and a damaged log may have hidden batches from the replay.
+    if is_follower and replica.state.is_leader and replica.log.replay_offset is None:
+        uncertain_ids = [each.producer_id for each in entries if not state.is_sequence_certain(each)]
+        encode_tag(result, Tag.CERTAIN_SEQUENCES, CertainSequences(replica.state.leader_epoch, uncertain_ids))
+    return result
 
 
 def _producer(entry: ProducerStateEntry) -> Producer:

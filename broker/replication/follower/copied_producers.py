@@ -1,26 +1,34 @@
-"""Lets a follower that has copied old records forget the producers that its leader has forgotten.
+"""Compares the producers of a follower that has copied old records with those of its leader.
 
 A log does not say when a batch arrived, so a copy revives every producer that the log ever had, for a whole
 producer.id.expiration.ms. The records' timestamps cannot tell which have expired, because those of a backfill are old
 too. So the follower sends DescribeProducers, which Apache Kafka answers too, before the fetch that can bring it into
-the ISR. Without an answer it keeps them all, and `ProducerState.gap_end` lets them continue.
+the ISR. It forgets the producers that the leader has forgotten.
+
+A copy of a compacted log also cannot tell whether it has a producer's last batch. The same response confirms that
+(protocol/extensions/certain_sequences.py), and the follower then enforces the producer's sequence once it leads.
+
+Without a response the follower keeps all producers, and `ProducerState.gap_end` lets them skip once.
 """
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Collection, Sequence
-from functools import partial
-from typing import Final
+from collections.abc import MutableMapping, Sequence
+from dataclasses import dataclass
+from typing import Final, TypeAlias
 
-from broker.environment.environment import Clock
 from broker.environment.time_slicing import group_by, slices
+from broker.replication.follower.host import FollowerHost
 from broker.replication.follower.leader_connection import LeaderConnection
 from broker.replication.replica import Replica
 from protocol.errors import ErrorCode, StorageError
+from protocol.extensions.certain_sequences import read_certain_sequences
+from protocol.extensions.tags import Tag, set_tag
 from protocol.ids import TopicPartition
 from protocol.messages.describe_producers import DescribeProducersRequest, DescribeProducersResponse
 from protocol.schema import UnsupportedVersionError
+from storage.producer_state import ProducerState
 
 logger = logging.getLogger(__name__)
 
@@ -28,12 +36,28 @@ PRODUCERS_PER_CHECK: Final = 50_000
 """A long copy also asks each time that the log has gained this many producers, which limits their memory."""
 PARTITIONS_PER_REQUEST: Final = 100
 
+_Result: TypeAlias = DescribeProducersResponse.PartitionResponse
+
+
+@dataclass(slots=True)
+class CopyProgress:
+    """When a follower next asks about the producers of one log."""
+
+    end_offset: int | None = None
+    """It asks when the log reaches this offset."""
+    producer_count: int = 0
+    """The number of producers after it has last asked."""
+    leader_epoch: int = -1
+    """That of the last append."""
+
 
 class CopiedProducers:
-    """Asks one leader, on the connection of its fetcher."""
+    """Asks one leader about its producers, on the connection of a fetcher."""
 
-    def __init__(self, clock: Clock) -> None:
-        self._clock = clock
+    def __init__(self, host: FollowerHost, progress: MutableMapping[ProducerState, CopyProgress]) -> None:
+        """All fetchers share `progress`, because a replica changes its fetcher during a copy."""
+        self._host = host
+        self._progress = progress
         self._is_refused = False
         self.due: dict[Replica, int] = {}
         """The replicas to ask about, each with the leader epoch of its last append."""
@@ -42,54 +66,85 @@ class CopiedProducers:
         """`first_offset` is where the log ended before, and `high_watermark` is the leader's."""
         log, state = replica.log, replica.log.producer_state
         # A follower that returns copies only recent producers, unless compaction has overtaken it.
-        if first_offset < high_watermark and (first_offset <= log.log_start_offset or first_offset < state.gap_end):
-            state.copy_end = high_watermark
-        if state.copy_end is None:
+        is_old = first_offset < high_watermark and (
+            first_offset <= log.log_start_offset or first_offset < state.gap_end
+        )
+        progress = self._progress.get(state)
+        if progress is None:
+            if not (is_old or state.gap_end):
+                return
+            progress = self._progress[state] = CopyProgress()
+        # After a restart or an election, the leader may confirm what is still unconfirmed.
+        if is_old or (leader_epoch != progress.leader_epoch and state.has_unconfirmed_producers()):
+            progress.end_offset = high_watermark
+        progress.leader_epoch = leader_epoch
+        if progress.end_offset is None:
             return
-        if log.log_end_offset >= state.copy_end:
-            state.copy_end = None
-        elif len(state.producers) < state.checked_count + PRODUCERS_PER_CHECK:
+        if log.log_end_offset >= progress.end_offset:
+            progress.end_offset = None
+        elif len(state.producers) < progress.producer_count + PRODUCERS_PER_CHECK:
             return
-        state.checked_count = len(state.producers)
+        progress.producer_count = len(state.producers)
         if state.producers and not self._is_refused:
             self.due[replica] = leader_epoch
 
-    async def forget_expired(self, connection: LeaderConnection) -> None:
-        """Nothing may be appended meanwhile, because the answer would lack its producers. Raises OSError."""
+    async def compare_with_leader(self, connection: LeaderConnection) -> None:
+        """Asks about the replicas that are due. Raises OSError.
+
+        Nothing may be appended meanwhile, because the response would lack its producers.
+        """
         due, self.due = self.due, {}
         for replicas in slices(list(due), PARTITIONS_PER_REQUEST):
-            active = await self._describe(connection, [each.topic_partition for each in replicas])
+            results = await self._describe(connection, [each.topic_partition for each in replicas])
             for replica in replicas:
-                if (producer_ids := active.get(replica.topic_partition)) is None:
+                if (result := results.get(replica.topic_partition)) is None:
                     continue
                 try:
-                    if await replica.change_log(partial(self._forget, replica, due[replica], producer_ids)):
-                        replica.request_flush()
+                    await self._apply(replica, due[replica], result)
                 except StorageError as error:
                     replica.storage_failed(error)
 
-    def _forget(self, replica: Replica, leader_epoch: int, active_ids: Collection[int]) -> bool:
-        log = replica.log
-        if replica.is_stopped or replica.state.leader_epoch != leader_epoch:
-            return False
-        # A deposed leader answers too, and may have truncated its uncommitted batches.
-        count = log.producer_state.remove_others(active_ids, log.high_watermark)
-        if count:
-            logger.info("%s: forgot %d copied producers that have expired on the leader", log.topic_partition, count)
-            # A recovery or a truncation replays the last segment, and would revive them.
-            log.roll(self._clock.wall_ms())
-        return count > 0
+    async def _apply(self, replica: Replica, leader_epoch: int, result: _Result) -> None:
+        log, state = replica.log, replica.log.producer_state
+        active_ids = {each.producer_id for each in result.active_producers}
+        certain = read_certain_sequences(result, leader_epoch)
+
+        def is_current() -> bool:
+            return replica.log is log and not replica.is_stopped and replica.state.leader_epoch == leader_epoch
+
+        def update_producers() -> tuple[int, bool]:
+            if not is_current():
+                return 0, False
+            # A deposed leader answers too, and may have truncated its uncommitted batches.
+            count = state.remove_others(active_ids, log.high_watermark)
+            if count:
+                logger.info(
+                    "%s: forgot %d copied producers that have expired on the leader", log.topic_partition, count
+                )
+                # A recovery or a truncation replays the last segment, and would revive them.
+                log.roll(self._host.clock.wall_ms())
+            return count, state.confirm_sequences(certain)
+
+        forgotten_count, has_confirmed = await replica.change_log(update_producers)
+        if (progress := self._progress.get(state)) is not None:
+            progress.producer_count = len(state.producers)
+        if forgotten_count:
+            replica.request_flush()
+        if has_confirmed and is_current():
+            self._host.checkpoints.write(log.log_dir, [log])
 
     async def _describe(
         self, connection: LeaderConnection, names: Sequence[TopicPartition]
-    ) -> dict[TopicPartition, set[int]]:
-        """Returns the producer ids of the partitions for which the leader has reported no error."""
+    ) -> dict[TopicPartition, _Result]:
+        """Returns the results of the partitions for which the leader has reported no error."""
         topics = [
             DescribeProducersRequest.TopicRequest(name=topic, partition_indexes=[each.partition for each in of_topic])
             for topic, of_topic in group_by(names, lambda name: name.topic).items()
         ]
+        request = DescribeProducersRequest(topics=topics)
+        set_tag(request, Tag.CERTAIN_SEQUENCES)
         try:
-            response = await connection.send(DescribeProducersRequest(topics=topics))
+            response = await connection.send(request)
         except UnsupportedVersionError:
             self._is_refused = True
             return {}
@@ -101,8 +156,4 @@ class CopiedProducers:
         }
         # Brokers need no ACL to read topics, and repeated denials would be reported as a problem.
         self._is_refused |= any(each.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED for each in results.values())
-        return {
-            name: {each.producer_id for each in result.active_producers}
-            for name, result in results.items()
-            if not result.error_code
-        }
+        return {name: result for name, result in results.items() if not result.error_code}

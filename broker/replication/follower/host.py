@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from broker.environment.environment import Clock
 from broker.environment.timeouts import Timeouts
+from broker.replication.directories.checkpoints import CheckpointWriter
 from broker.replication.directories.slow_directories import SlowDirectories
 from broker.replication.follower.lost_leaders import LostLeaders
 from broker.replication.removed_tombstones import RemovedTombstones
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
 
 
 class FollowerHost(Protocol):
+    checkpoints: CheckpointWriter
     clock: Clock
     directories: LogDirectories
     failure_throttle: LogThrottle

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, MutableMapping
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from broker.metadata.registrations import Endpoint
 from broker.replication.follower.fetch_sizes import FetchSizes
 from broker.replication.replica import Replica
 from protocol.schema import Message
+from storage.producer_state import ProducerState
 
 if TYPE_CHECKING:
+    from broker.replication.follower.copied_producers import CopyProgress
     from broker.replication.follower.state_machine import FetchState
 
 
@@ -64,5 +66,6 @@ class LeaderAccess(Protocol):
     endpoint_of: EndpointOf
     connect: Connect
     sizes: FetchSizes
+    copy_progress: MutableMapping[ProducerState, CopyProgress]
 
     def hand_over(self, replica: Replica, state: FetchState) -> None: ...

@@ -84,7 +84,7 @@ class ReplicaFetcher:
             self.machine, self._clock, self._manager.timeouts, self._manager.slow_directories, self._quota
         )
         self._last_came_s = self._clock.monotonic()
-        self._copied_producers = CopiedProducers(self._clock)
+        self._copied_producers = CopiedProducers(manager, fetchers.copy_progress)
         self._asking: FetchRequest | None = None
         self._is_interrupted = False
         self._is_closing = False
@@ -214,7 +214,7 @@ class ReplicaFetcher:
         if response is not None:
             await self._take(response, is_full=request.session_epoch == INITIAL_EPOCH)
         if self._copied_producers.due:
-            await self._copied_producers.forget_expired(self._connect())
+            await self._copied_producers.compare_with_leader(self._connect())
 
     def _hand_over_misplaced(self) -> None:
         for state in self.machine.misplaced():

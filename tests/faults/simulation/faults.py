@@ -36,6 +36,7 @@ from tests.faults.simulation.plan import (
     LASTING_NODE_FAULTS,
     MACHINE_FAULTS,
     OBJECT_FAULTS,
+    PIPELINING_FAULTS,
     QUIET_FAULTS,
     SECTOR_FAULTS,
     STORE_FAULTS,
@@ -62,6 +63,7 @@ HELP: Final = {
     "faults": ("kill", "isolate", "last_loses_power"),
     "last_loses_power": ("last_loses_power",),
     "leader changes": ("kill_leader", "isolate_leader", "depose", "move_back"),
+    "bursts across leaders": ("hang_prices_leader",),
     "coordinator changes": ("kill_coordinator", "isolate_coordinator"),
 }
 """The faults that cause each kind of event, for runs that have too few of them."""
@@ -69,7 +71,7 @@ ALL: Final = (
     *ALWAYS, *WITH_DIRECTORIES, *WITH_VOTERS, *WITH_POWER, *WITH_ELIGIBLE_LEADERS, *WITH_WORKERS, *LAST_REPLICA_FAULTS,
     *ELECTION_FAULTS, *BACKUP_FAULTS, *STORE_FAULTS, *COMBINED_FAULTS, *OBJECT_FAULTS, *TIERING_FAULTS,
     *DIRECTORY_FAULTS, *UNRELIABLE_STORE_FAULTS, *SECTOR_FAULTS, *LASTING_NODE_FAULTS, *BACKLOG_FAULTS, *QUIET_FAULTS,
-    *MACHINE_FAULTS, "power_cut_host", "lose_host",
+    *PIPELINING_FAULTS, *MACHINE_FAULTS, "power_cut_host", "lose_host",
 )  # fmt: skip
 SUPERVISE_S: Final = 0.25
 FAULTS_MAX: Final = 25
@@ -503,6 +505,17 @@ class Faults:
         if (leader := self._leader((PRICES, 0))) is None:
             return None
         leader.end(with_power=True)
+        return str(leader)
+
+    async def _hang_prices_leader(self) -> str | None:
+        """The leader's machine answers nobody, and resets no connection, until another replica has taken over."""
+        if (leader := self._leader((PRICES, 0))) is None:
+            return None
+        for other in self._others(leader, with_clients=True):
+            self._world.network.cut(leader.host, other)
+            self._world.network.cut(other, leader.host)
+        await self._world.sleep(self._rng.uniform(6, 10))
+        self._world.network.heal()
         return str(leader)
 
     def _reassign_freely(self) -> str | None:

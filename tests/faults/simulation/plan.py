@@ -68,6 +68,8 @@ class Plan:
     is_combined: bool = field(default=False, repr=False)
     """Whether files and objects may be damaged. Such a run has a `Resumer`, and `KeptRecordsCheck` watches it."""
     has_quiet_producers: bool = field(default=False, repr=False)
+    has_pipelining_producers: bool = field(default=False, repr=False)
+    """Whether the quiet producers are `PipeliningProducers`."""
     has_replication_listener: bool = field(default=False, repr=False)
     shared_hosts: dict[int, int] = field(default_factory=dict, repr=False)
     """The brokers that run on the host of another node, with the id of that node."""
@@ -169,10 +171,14 @@ BACKLOG_FAULTS: Final = ("return_after_kill", "return_after_stop", "return_after
 BACKLOG_FLOOR: Final = {"acknowledged": 50, "faults": 2, "long recoveries": 1}
 BACKLOG_PROPERTIES: Final = {"replica.lag.time.max.ms": "30000", "replica.fetch.max.bytes": "1"}
 BACKLOG_PAUSE_MAX_S: Final = 0.15
-QUIET_PRODUCERS: Final = range(14_000_000, 15_000_000)
+QUIET_PRODUCERS: Final = range(14_000_000, 14_500_000)
 """Producers of a compacted topic expire, and write again on new replicas. In odd seeds, leaders do not list them."""
 QUIET_FAULTS: Final = (*("move_prices",) * 4, "move_prices_directory", "kill_prices_leader", "roll")
 QUIET_FLOOR: Final = {"faults": 5, "writes after the expiry": 8}
+PIPELINING_PRODUCERS: Final = range(14_500_000, 15_000_000)
+"""Quiet producers of a compacted topic write several batches while its leader hangs, and a new replica takes over."""
+PIPELINING_FAULTS: Final = (*("move_prices", "hang_prices_leader") * 3, "move_prices_directory", "roll")
+PIPELINING_FLOOR: Final = {"faults": 5, "bursts across leaders": 1}
 CHOICES: Final = range(15_000_000, 16_000_000)
 """Replicas differ, and the operator keeps one side. These seeds have no plan: see `choice_world.py`."""
 CHOICE_FLOOR: Final = {"faults": 2, "planted differences": 1, "restored points": 2}
@@ -260,6 +266,8 @@ def _plan_of_range(seed: int, rng: random.Random) -> Plan:
     plan = draw_plan(rng)
     if seed in QUIET_PRODUCERS:
         return _with_quiet_producers(plan, rng)
+    if seed in PIPELINING_PRODUCERS:
+        return _with_pipelining_producers(plan, rng)
     if seed in MACHINES:
         return _with_shared_hosts(seed, plan, rng)
     if seed in BACKLOGS:
@@ -387,6 +395,18 @@ def _with_quiet_producers(plan: Plan, rng: random.Random) -> Plan:
     )
 
 
+def _with_pipelining_producers(plan: Plan, rng: random.Random) -> Plan:
+    return replace(
+        _with_quiet_producers(plan, rng),
+        controllers=(1, 2, 3),
+        replication_factor=2,
+        has_pipelining_producers=True,
+        kinds=PIPELINING_FAULTS,
+        floor=PIPELINING_FLOOR,
+        properties=plan.properties,
+    )
+
+
 def _with_shared_hosts(seed: int, plan: Plan, rng: random.Random) -> Plan:
     size, hosts = rng.randint(5, 9), rng.choice((3, 3, 4, 5))
     plan = replace(
@@ -473,6 +493,8 @@ def counts_for(seed: int) -> dict[str, int]:
     """Returns the minimum of each event for a run of this seed to count."""
     if seed in QUIET_PRODUCERS:
         return QUIET_FLOOR
+    if seed in PIPELINING_PRODUCERS:
+        return PIPELINING_FLOOR
     if seed in CHOICES:
         return CHOICE_FLOOR
     if seed in MACHINES:

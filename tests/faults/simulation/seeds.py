@@ -18,6 +18,7 @@ from tests.faults.simulation.plan import (
     FOCUSED,
     IMPAIRED,
     MACHINES,
+    PIPELINING_PRODUCERS,
     POWER,
     QUEUES,
     QUIET_PRODUCERS,
@@ -61,6 +62,7 @@ FIXED: Final = (
     *CHOICES[:40],
     *MACHINES[:40],
     *QUIET_PRODUCERS[:20],
+    *PIPELINING_PRODUCERS[:20],
 )
 """In `make sim`."""
 

@@ -58,6 +58,7 @@ from tests.faults.simulation.plan import (
     BACKUP_PREFIX,
     CLIENTS_PORT,
     FOCUSED,
+    QUIET_PRODUCERS,
     REPLICATION_PORT,
     STORE_PREFIX,
     Plan,
@@ -65,7 +66,13 @@ from tests.faults.simulation.plan import (
     plan_of,
 )
 from tests.faults.simulation.queue_history import QueueHistory
-from tests.faults.simulation.quiet_producers import PRICES, PRICES_CONFIGS, QuietProducers, hiding_producers
+from tests.faults.simulation.quiet_producers import (
+    PRICES,
+    PRICES_CONFIGS,
+    PipeliningProducers,
+    QuietProducers,
+    hiding_producers,
+)
 from tests.faults.simulation.recovery_faults import RecoveryFaults
 from tests.faults.simulation.recreator import PipeliningRecreator, Recreator
 from tests.faults.simulation.register import Register, Violation
@@ -306,7 +313,7 @@ class World:
             # Simulated logs and requests are small, and would never reach this code otherwise.
             stack.enter_context(small_index_pages())
             stack.enter_context(patch("broker.api.handlers.fetch_without_session.IDLE_FROM", 1))
-            stack.enter_context(hiding_producers(self.plan.has_quiet_producers and self.seed % 2))
+            stack.enter_context(hiding_producers(self.seed in QUIET_PRODUCERS and self.seed % 2))
             stack.enter_context(self.raft_check.listening())
             stack.enter_context(self.replica_check.listening())
             stack.enter_context(self.comparison_check.listening())
@@ -527,7 +534,8 @@ class World:
             self.producers.append(self.client(f"producer{number}", producer, pause_max_s=plan.pause_max_s, **options))
         if plan.has_quiet_producers:
             options = {"counts": self.counts, "age_ms": plan.records_age_ms}
-            self.quiet_producers.append(self.client("quiet-producers", QuietProducers, **options))
+            kind = PipeliningProducers if plan.has_pipelining_producers else QuietProducers
+            self.quiet_producers.append(self.client("quiet-producers", kind, **options))
         for number in range(plan.consumers):
             self.consumers.append(self.client(f"consumer{number}", Consumer, **common))
         for number in range(plan.committers):

@@ -113,3 +113,44 @@ def test_only_committed_producers_that_the_leader_lacks_are_forgotten(active, of
     state = copy(new_log(), is_transactional=is_open).producer_state
     assert state.remove_others(active, offset) == 2 - len(kept)
     assert set(state.producers) == kept
+
+
+@pytest.mark.parametrize(
+    ("certain", "may_skip"),
+    [({QUIET: (0, 0)}, False), ({QUIET: (0, 4)}, True), ({QUIET: (1, 0)}, True), ({RECENT: (0, 0)}, True)],
+)
+def test_only_a_sequence_that_equals_the_logs_own_is_confirmed(certain, may_skip):
+    log = copy(new_log())
+    assert log.producer_state.confirm_sequences(certain) != may_skip
+    assert (QUIET in log.producer_state.list_certain_sequences()) != may_skip
+    assert is_accepted(log, QUIET, 7) == may_skip
+
+
+@pytest.mark.parametrize("event", [None, "gap", "loss"])
+@pytest.mark.parametrize("restart", [None, "clean", "kill"])
+def test_a_confirmation_lasts_until_a_later_gap_or_a_loss(event, restart):
+    files = MemoryFiles()
+    files.now_ms = NOW
+    directories = load(files)
+    log = copy(directories.create(TP, TOPIC_ID, LogConfig(), NOW))
+    log.producer_state.confirm_sequences({QUIET: (0, 0)})
+    directories.note(log)
+    directories.begin_checkpoint(directories.of(log)).run()
+    log.append_as_follower(batch(offset=15 if event == "gap" else 10, leader_epoch=0), leader_epoch=0, now_ms=NOW)
+    if restart == "clean":
+        directories.close(NOW, 1)
+    if restart:
+        files.kill()
+        log = load(files).logs[TP]
+    if event == "loss":
+        log.producer_state.note_loss(log.log_end_offset)
+    assert is_accepted(log, QUIET, 5) == bool(event)
+
+
+def test_a_confirmation_expires_with_its_producer():
+    state = copy(new_log()).producer_state
+    state.confirm_sequences({QUIET: (0, 0)})
+    state.remove_expired(NOW)
+    assert state.confirmed_offsets == {QUIET: 1}
+    state.remove_expired(NOW + state.producer_id_expiration_ms)
+    assert not state.confirmed_offsets

@@ -1,0 +1,35 @@
+"""The tag of DescribeProducers with which a follower learns which of its leader's sequence numbers are certain.
+
+Kafka's response lists the last batch that the leader has of each producer. If the leader is itself a new copy of a
+compacted log, the producer may have written a later one. A follower therefore sets `Tag.CERTAIN_SEQUENCES` in its
+request, and the leader sets the same tag in each partition's result. Without that tag, no sequence counts as certain.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from protocol.extensions.tags import Tag, decode_tag
+from protocol.messages.describe_producers import DescribeProducersResponse
+
+
+class CertainSequences(msgspec.Struct, frozen=True, array_like=True):
+    leader_epoch: int
+    """The epoch in which the sender leads the partition."""
+    uncertain_ids: list[int]
+    """The listed producers that may have written a later batch. The sequences of all others are certain."""
+
+
+def read_certain_sequences(
+    result: DescribeProducersResponse.PartitionResponse, leader_epoch: int
+) -> dict[int, tuple[int, int]]:
+    """Returns the epochs and last sequences, by producer id, that the leader of this leader epoch is certain of."""
+    tag = decode_tag(result, Tag.CERTAIN_SEQUENCES, CertainSequences)
+    if tag is None or tag.leader_epoch != leader_epoch:
+        return {}
+    uncertain_ids = set(tag.uncertain_ids)
+    return {
+        each.producer_id: (each.producer_epoch, each.last_sequence)
+        for each in result.active_producers
+        if each.producer_id not in uncertain_ids
+    }
