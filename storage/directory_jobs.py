@@ -163,6 +163,7 @@ def _manifest_of(log: Log, start_offset: int) -> LogManifest:
         log.damage.find_lost_start(log.local_start_offset),
         log.producer_state.gap_end,
         log.producer_state.confirmed_offsets,
+        log.tombstones_due_ms,
     )
 
 

@@ -55,6 +55,8 @@ class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     producers_gap_end: int = 0
     confirmed_producers: Mapping[int, int] = {}
     """See `ProducerState.gap_end` and `ProducerState.confirmed_offsets` for these two."""
+    tombstones_due_ms: int | None = None
+    """See `Log`."""
 
     def without_deleted(self, names: Collection[str]) -> LogManifest:
         """Drops the segments that the node itself was deleting or replacing. `names` are those in the log's folder."""

@@ -47,6 +47,7 @@ class _Pass:
         self._keys = new_key_map(job.map_bytes, job.map_load_factor, job.end_offset - job.first_dirty_offset)
         self._mapped_end_offset = job.first_dirty_offset
         """Below it, the map knows all keys that are new since the first dirty offset."""
+        self._latest_horizon_ms = 0
         self._read_buffer = memoryview(bytearray(job.io_buffer_bytes))
         self._write_buffer = memoryview(bytearray(job.io_buffer_bytes))
 
@@ -64,7 +65,13 @@ class _Pass:
         for group in group_segments(self._files, self._job, segments, lost_ends):
             yield from self._clean(group, retention, transactions)
         stats.seconds = clock() - started
-        yield CompactionResult(self._mapped_end_offset, stats)
+        yield CompactionResult(self._mapped_end_offset, stats, self._find_tombstones_due_ms())
+
+    def _find_tombstones_due_ms(self) -> int:
+        job, horizon_ms = self._job, self._latest_horizon_ms
+        # With delete.retention.ms=0, the tombstones that this pass has seen first have its own time as their horizon.
+        has_kept_tombstones = horizon_ms and (job.keeps_tombstones or horizon_ms >= job.now_ms)
+        return max(horizon_ms, job.now_ms + 1) if has_kept_tombstones else 0
 
     # the map
 
@@ -143,6 +150,7 @@ class _Pass:
             target.remove()
             raise
         stats.bytes_written += target.size
+        self._latest_horizon_ms = max(self._latest_horizon_ms, target.latest_horizon_ms)
         replaced = [segment.base_offset for segment in group]
         yield Replacement(target.base_offset, replaced, target.size, last_modified_ms, target.removed_tombstones_end)
 

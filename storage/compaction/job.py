@@ -54,6 +54,9 @@ class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):
     """Counts both reads and writes."""
     keeps_tombstones: bool = False
     """Whether a replica may still lack them, or the transaction markers. They then outlast their delete horizon."""
+    keeps_last_record: bool = False
+    """Whether the record before `end_offset` stays even if it is an expired tombstone, because it is the log's last.
+    Some clients advance only by records, and many applications read until they see the last offset."""
 
 
 class Replacement(msgspec.Struct, frozen=True, gc=False):
@@ -90,3 +93,5 @@ class CompactionResult(msgspec.Struct, frozen=True):
     next_dirty_offset: int
     """Where the next pass begins: keys below it are compacted now."""
     stats: CompactionStats
+    tombstones_due_ms: int = 0
+    """The time from which one more pass can remove all tombstones that this one has kept; 0 if none is needed."""

@@ -10,7 +10,7 @@ from array import array
 from collections.abc import Sequence
 from typing import Final
 
-from protocol.records.batch import RecordBatch
+from protocol.records.batch import ATTRIBUTES_POSITION, CONTROL_FLAG, DELETE_HORIZON_FLAG, RecordBatch
 from protocol.wire import Buffer
 from storage import transaction_index
 from storage.files import Files
@@ -21,6 +21,8 @@ from storage.transaction_index import AbortedTransaction
 
 _PLACES_MAX: Final = 4096
 _PLACE_NUMBERS: Final = 3
+_FLAGS_POSITION: Final = ATTRIBUTES_POSITION + 1
+"""The low byte of a batch's attributes."""
 
 
 class CleanedSegment:
@@ -41,6 +43,8 @@ class CleanedSegment:
         self.base_offset = base_offset
         self.removed_tombstones_end = 0
         """See `Replacement`."""
+        self.latest_horizon_ms = 0
+        """The latest delete horizon of the written batches, other than markers; 0 if none has one."""
         self._written = 0
         self._buffer = buffer
         self._used = 0
@@ -107,8 +111,17 @@ class CleanedSegment:
 
     def _write(self, data: Buffer) -> None:
         self._file.pwritev([data], self._written)
+        self._note_horizons(memoryview(data))
         self._index()
         self._written += len(data)
+
+    def _note_horizons(self, batches: memoryview) -> None:
+        position = 0
+        for size in self._places[: _PLACE_NUMBERS * self._places_count : _PLACE_NUMBERS]:
+            if batches[position + _FLAGS_POSITION] & (DELETE_HORIZON_FLAG | CONTROL_FLAG) == DELETE_HORIZON_FLAG:
+                horizon_ms = RecordBatch(batches[position : position + size]).base_timestamp
+                self.latest_horizon_ms = max(self.latest_horizon_ms, horizon_ms)
+            position += size
 
     def _index(self) -> None:
         places = self._places[: _PLACE_NUMBERS * self._places_count]

@@ -55,6 +55,8 @@ class RecordFilter:
         self._job = job
         self._keys = keys
         expired_ms = NO_TIMESTAMP if job.keeps_tombstones else job.now_ms
+        if job.keeps_last_record:
+            mapped_end_offset = min(mapped_end_offset, job.end_offset - 1)
         self._rules = FilterRules(mapped_end_offset, expired_ms, job.now_ms + job.delete_retention_ms)
         self._transactions = transactions
         self._stats = stats

@@ -8,7 +8,8 @@ A pass rewrites all segments before the first of these:
 - one that is too young for min.compaction.lag.ms.
 
 Records from the first dirty offset on are not compacted yet. A pass is due if they are a large enough share
-(min.cleanable.dirty.ratio), or if some have waited for longer than max.compaction.lag.ms. Kafka's counterpart:
+(min.cleanable.dirty.ratio), or if some have waited for longer than max.compaction.lag.ms. The log cleaner also
+starts one when the tombstones of the compacted part have expired. Kafka's counterpart:
 LogCleanerManager.cleanableOffsets, LogToClean.
 """
 

@@ -140,9 +140,10 @@ class CleanerPass:
     def _end(self, result: CompactionResult) -> CompactionResult | None:
         if not self._is_wanted:
             return None
-        if result.next_dirty_offset <= self.cleanable.first_dirty_offset:
+        if result.next_dirty_offset <= self.cleanable.first_dirty_offset < self.cleanable.end_offset:
             raise CompactionError("log.cleaner.dedupe.buffer.size is too small for one key")
         self._log.first_dirty_offset = result.next_dirty_offset
+        self._log.tombstones_due_ms = result.tombstones_due_ms
         return result
 
     async def _next_report(self) -> Replacement | CompactionResult | None:
@@ -240,4 +241,5 @@ def _job(
         map_load_factor=cleaner_config.map_load_factor,
         io_buffer_bytes=cleaner_config.io_buffer_bytes,
         max_bytes_per_second=bytes_per_second,
+        keeps_last_record=end_offset == log.log_end_offset,
     )

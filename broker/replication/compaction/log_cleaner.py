@@ -5,6 +5,9 @@ compactor is free. Inspecting an unchanged log is almost free: the result is cac
 change, or it expires. Disk access runs on executors. Afterwards the cleaner deletes old segments of compacted logs that
 also have the delete policy, or whose log start offset has advanced.
 
+Unlike in Kafka, a log without new records gets one more pass when its last tombstone has expired. Waiting for the last
+one instead of the first means that a log with regular passes gets no extra ones.
+
 A log whose pass fails is uncleanable for a while, which is logged once with the cause; Kafka skips such a log until the
 broker restarts. Compactors start on demand and exit after a minute without work.
 
@@ -297,7 +300,8 @@ class LogCleaner:
 
     async def _clean_dirtiest(self) -> bool:
         """Inspects the compacted logs, and starts a pass if one is due and a compactor is free."""
-        await self._refresh_inspections(self._manager.retention_clock.wall_ms())
+        now_ms = self._manager.retention_clock.wall_ms()
+        await self._refresh_inspections(now_ms)
         dirtiest: tuple[float, Replica, _Inspection] | None = None
         largest_ratio, longest_delay_ms = 0.0, 0
         slicer = TimeSlicer(self._clock)
@@ -309,7 +313,8 @@ class LogCleaner:
             ratio = candidate.dirty_ratio
             largest_ratio = max(largest_ratio, ratio)
             longest_delay_ms = max(longest_delay_ms, candidate.delay_ms)
-            if candidate.is_worthwhile and (dirtiest is None or ratio > dirtiest[0]) and self._may_change(replica):
+            is_due = candidate.is_worthwhile or self._can_remove_tombstones(replica, candidate, now_ms)
+            if is_due and (dirtiest is None or ratio > dirtiest[0]) and self._may_change(replica):
                 dirtiest = ratio, replica, found
         self.stats.looked(self._clock.wall_ms(), largest_ratio, longest_delay_ms)
         if dirtiest is None or len(self._passes) >= self._config.log_cleaner_threads:
@@ -319,6 +324,16 @@ class LogCleaner:
         if self._compactor_failure is not None and self._clock.monotonic() < self._compactor_failure.until_s:
             return False
         return self._begin(dirtiest[1], dirtiest[2])
+
+    def _can_remove_tombstones(self, replica: Replica, candidate: CleanableRange, now_ms: int) -> bool:
+        """Whether a pass would now remove all tombstones that earlier passes have kept."""
+        log = replica.log
+        if not candidate.clean_bytes or candidate.end_offset < candidate.first_dirty_offset:
+            return False
+        if log.tombstones_due_ms is None:
+            # Apache Kafka or an older release has compacted it. Their delete horizons are no later than this.
+            log.tombstones_due_ms = min(now_ms + log.config.delete_retention_ms, UNLIMITED)
+        return 0 < log.tombstones_due_ms <= now_ms and not self._manager.absent_replicas(replica)
 
     def _may_change(self, replica: Replica) -> bool:
         return not (replica.log.needs_repair or self._manager.has_difference(replica.topic_partition, replica.topic_id))
