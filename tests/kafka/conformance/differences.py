@@ -105,9 +105,27 @@ DIFFERENCES: tuple[Difference, ...] = (
         "^$",
         "^$",
         "A producer may [skip sequence numbers once](../internals/nodes.md#when-a-producer-expires) if the replica has "
-        "copied a compacted part of the log after its last batch.",
+        "copied a compacted part of the log after its last batch, and its leader could not confirm the sequence.",
         "Apache Kafka accepts that only once the timestamp of that batch has expired.",
         unshown="the cases copy no compacted log; tests/unit/storage/test_producer_gaps.py does",
+    ),
+    Difference(
+        "Produce",
+        "^$",
+        "^$",
+        "If a producer's first batch has several records and is too large, each of its next four batches gets "
+        "NOT_ENOUGH_REPLICAS once, unless the first was split and resent meanwhile.",
+        "Apache Kafka accepts the second batch as the first. The Java producer's split batches are then out of order, "
+        "and expire.",
+        unshown="tests/unit/broker/replication/leader/test_rejected_batches.py does",
+    ),
+    Difference(
+        "IncrementalAlterConfigs",
+        "^$",
+        "^$",
+        "APPEND and SUBTRACT change the value in force, even an inherited one, and ignore blanks around entries.",
+        "Apache Kafka begins with the built-in default, and subtracts nothing from `compact, delete`.",
+        unshown="tests/unit/broker/api/handlers/test_list_settings.py does",
     ),
     Difference(
         "every API",
