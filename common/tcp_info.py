@@ -7,8 +7,11 @@ import struct
 import sys
 from typing import Final, NamedTuple
 
-TCP_INFO_FIELDS: Final = struct.Struct("=120xQ20xI16xQ")
-"""tcpi_bytes_acked, tcpi_min_rtt and tcpi_busy_time of `struct tcp_info`."""
+TCP_INFO_FIELDS: Final = struct.Struct("=68xI48xQ20xI8xQQQ44xI")
+"""tcpi_rtt, tcpi_bytes_acked, tcpi_min_rtt, tcpi_delivery_rate, tcpi_busy_time, tcpi_rwnd_limited and tcpi_snd_wnd of
+`struct tcp_info`."""
+_SIZE_MIN: Final = 184
+"""Linux before 5.4 lacks the last field."""
 _NO_ROUND_TRIP: Final = 0xFFFF_FFFF
 
 
@@ -18,6 +21,14 @@ class TcpInfo(NamedTuple):
     """The shortest recent one, which includes no wait in a queue."""
     busy_s: float
     """For how long the connection has had bytes that were unsent or unacknowledged."""
+    window_full_s: float
+    """The part of `busy_s` in which the peer's receive window allowed no further bytes."""
+    window_bytes: int
+    """The peer's current receive window; 0 if it is closed or unknown."""
+    smoothed_round_trip_s: float
+    """The recent average, which includes waits in queues."""
+    delivery_rate: int
+    """In bytes per second, during about one recent round trip with bytes on the way; 0 if it is unknown."""
 
 
 def read_tcp_info(sock: socket.socket | None) -> TcpInfo | None:
@@ -25,7 +36,12 @@ def read_tcp_info(sock: socket.socket | None) -> TcpInfo | None:
         return None
     try:
         data = sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, TCP_INFO_FIELDS.size)
-        acked_bytes, round_trip_us, busy_us = TCP_INFO_FIELDS.unpack(data)
-    except (OSError, struct.error):
+    except (OSError, ValueError):  # uvloop raises the latter for a closed socket.
         return None
-    return None if round_trip_us == _NO_ROUND_TRIP else TcpInfo(acked_bytes, round_trip_us / 1e6, busy_us / 1e6)
+    fields = TCP_INFO_FIELDS.unpack(data.ljust(TCP_INFO_FIELDS.size, b"\0"))
+    smoothed_us, acked_bytes, round_trip_us, rate, busy_us, window_full_us, window_bytes = fields
+    if len(data) < _SIZE_MIN or round_trip_us == _NO_ROUND_TRIP:
+        return None
+    return TcpInfo(
+        acked_bytes, round_trip_us / 1e6, busy_us / 1e6, window_full_us / 1e6, window_bytes, smoothed_us / 1e6, rate
+    )

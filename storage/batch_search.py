@@ -11,7 +11,10 @@ from typing import Final, NamedTuple
 
 from protocol.errors import ApiError, DecodeError, ErrorCode
 from protocol.records.batch import (
+    CONTROL_FLAG,
     CURRENT_MAGIC,
+    HEADER,
+    HEADER_BYTES,
     LOG_OVERHEAD_BYTES,
     MESSAGE_BYTES_MIN,
     RecordBatch,
@@ -89,6 +92,35 @@ def end_of_batches(file: File, position: int, end: int, next_offset: int) -> tup
             break
         position += start
     return next_offset, position
+
+
+def end_of_first_record(file: File, position: int, end: int, offset: int, wait: bool) -> int | None:
+    """Returns the end of the first batch from `position` on that surely has a record at or after `offset`. Returns None
+    if no such batch ends by `end`. `wait` is as for `find_batch`.
+
+    The first transaction markers are passed over, but not a long run of them, which compaction can leave.
+    """
+    markers_end = position + _SEARCH_BYTES
+    while end - position >= HEADER_BYTES:
+        size = min(_SEARCH_BYTES, end - position)
+        data = file.pread(size, position) if wait else file.pread_nowait(size, position)
+        if data is None:
+            raise BlockingIOError
+        start = 0
+        while len(data) - start >= HEADER_BYTES:
+            base_offset, length, _, magic, _, attributes, *_, count = HEADER.unpack_from(data, start)
+            start += length + LOG_OVERHEAD_BYTES
+            if length < MESSAGE_BYTES_MIN or position + start > end:
+                return None
+            # Compaction may have removed any records of a batch, so only their number shows how far they reach.
+            has_record = count > 0 and base_offset + count > offset
+            is_passed_over = attributes & CONTROL_FLAG and position + start <= markers_end
+            if (has_record and not is_passed_over) or magic != CURRENT_MAGIC:
+                return int(position + start)
+        if not start:
+            break  # The file was truncated meanwhile.
+        position += start
+    return None
 
 
 def find_last_gap(batches: Buffer, next_offset: int) -> int:

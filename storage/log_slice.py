@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from protocol.errors import StorageError
 from protocol.wire import Buffer
+from storage.batch_search import end_of_first_record
 from storage.failures import UNREADABLE, TransientStorageError, storage_error
 from storage.files import File
 
@@ -62,6 +63,19 @@ class LogSlice:
             return self.file.pread(self.size, self.position)
         except OSError as e:
             raise self._on_read_error(e) from e
+
+    def size_with_first_record(self, offset: int, *, wait: bool) -> int | None:
+        """Returns the bytes up to the end of the first whole batch that surely has a record at or after the offset, or
+        None without such a batch. Without `wait`, BlockingIOError is raised instead of waiting for the disk."""
+        if self.file is None:
+            return None
+        try:
+            end = end_of_first_record(self.file, self.position, self.position + self.size, offset, wait)
+        except BlockingIOError:
+            raise
+        except OSError as e:
+            raise self._on_read_error(e) from e
+        return None if end is None else end - self.position
 
     def _on_read_error(self, error: OSError) -> StorageError:
         """Leaves it to the segment's check whether a sector has failed, or the whole disk."""

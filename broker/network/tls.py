@@ -94,6 +94,7 @@ class TlsTransport(asyncio.BufferedProtocol):
         "_is_server",
         "_is_socket_paused",
         "_last_read_bytes",
+        "_lost_socket",
         "_outgoing",
         "_owner",
         "_raw",
@@ -119,6 +120,8 @@ class TlsTransport(asyncio.BufferedProtocol):
         if server_name is not None:
             self._create_session(server_name)
         self._raw: asyncio.Transport | None = None
+        self._lost_socket: object = None
+        """During the owner's `connection_lost`, the socket, which is still open as with a plain transport."""
         self._is_secured = False
         self._is_paused = False
         """Whether the owner has paused reading."""
@@ -190,7 +193,9 @@ class TlsTransport(asyncio.BufferedProtocol):
         if lost is not None and self._is_secured and self._is_server and self._failure is None:
             self._raw = None if self._is_closed else take_over_input(lost, exc, self)
         if self._raw is None:
+            self._lost_socket = None if lost is None else lost.get_extra_info("socket")
             self._owner.connection_lost(self._failure or exc)
+            self._lost_socket = None
             return
         self._is_socket_paused = True
         self._owner.resume_writing()
@@ -417,4 +422,6 @@ class TlsTransport(asyncio.BufferedProtocol):
             return self._context
         if name == "ssl_object" and self._has_session:
             return self._tls
+        if name == "socket" and self._lost_socket is not None:
+            return self._lost_socket
         return default if self._raw is None else self._raw.get_extra_info(name, default)

@@ -14,7 +14,14 @@ from broker.environment.environment import Executor
 from broker.environment.file_range import FileRange
 from broker.tiering.block_cache import Block, SegmentBlocks
 from protocol.errors import ApiError, DecodeError, ErrorCode
-from protocol.records.batch import CURRENT_MAGIC, LOG_OVERHEAD_BYTES, MESSAGE_BYTES_MIN, RecordBatch, read_batch
+from protocol.records.batch import (
+    CURRENT_MAGIC,
+    HEADER_BYTES,
+    LOG_OVERHEAD_BYTES,
+    MESSAGE_BYTES_MIN,
+    RecordBatch,
+    read_batch,
+)
 from protocol.records.record import NO_TIMESTAMP
 from protocol.wire import Buffer
 from storage.offset_index import OffsetIndex
@@ -66,7 +73,8 @@ class SegmentReader:
         """Returns the batch that has `offset`, or else the next one, and further batches within `max_bytes`.
 
         Only the first batch is waited for; the others are included if they are cached. All batches end below
-        `end_offset`, so the slice may be empty. Returns None if the segment ends before `offset`.
+        `end_offset`, so the slice may be empty. Returns None if the segment ends before `offset`. Batches without
+        records are skipped at the start, because a response with only those lets no client like KafkaJS advance.
         """
         # A read that finds nothing cached may be a single lookup, so only the next one downloads ahead.
         is_sequential = self._blocks.cached(self._index.lookup(offset) // self._blocks.block_bytes) is not None
@@ -75,6 +83,7 @@ class SegmentReader:
             return None
         if first.last_offset >= end_offset:
             return RemoteSlice([], 0, 0, offset)
+        first = await self._skip_empty_batches(first, end_offset)
         await self._ranges(first.position, first.end)
         limit = self._cached_end(first.end, min(first.position + max_bytes, self._blocks.size))
         end, upper_bound_offset = await self._end_of_batches(first, limit, end_offset)
@@ -125,6 +134,16 @@ class SegmentReader:
                 largest = max(largest, in_batch)
             position = batch.end
         return largest
+
+    async def _skip_empty_batches(self, batch: _Batch, end_offset: int) -> _Batch:
+        """Returns the first batch from this one on that has records, or else the last one below `end_offset`."""
+        size = self._blocks.size
+        while batch.max_timestamp is not None and batch.end == batch.position + HEADER_BYTES < size:
+            following = await self._batch_at(batch.end)
+            if following.last_offset >= end_offset:
+                break
+            batch = following
+        return batch
 
     async def _find(self, offset: int) -> _Batch | None:
         position = await self._search_start(offset)

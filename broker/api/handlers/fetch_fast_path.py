@@ -68,13 +68,15 @@ def try_fetch(handle: Handle, read: Read, frame: Frame, context: RequestContext)
             max_bytes = int(min(max_bytes, context.charges.fetch_max_bytes))
     if max_bytes > (limit := node.dynamic_config.config.fetch_max_bytes):
         max_bytes = limit
+    withheld_bytes = 0
     if replica_id == CONSUMER_ID and not context.connection.is_near:
-        max_bytes = limit_to_link(max_bytes, min_bytes, context)
+        withheld_bytes = max_bytes - limit_to_link(max_bytes, min_bytes, context)
+        max_bytes -= withheld_bytes
     if min_bytes > max_bytes:  # The fetch would wait for more bytes than its response may have.
         min_bytes = max_bytes
     is_committed, listener = isolation_level == READ_COMMITTED, context.connection.listener_name
     params = FetchParams(
-        replica_id, replica_epoch, max_bytes, min_bytes, max_wait_ms, is_committed, True, rack, listener
+        replica_id, replica_epoch, max_bytes, min_bytes, max_wait_ms, is_committed, True, rack, listener, withheld_bytes
     )
     if session_id == NO_SESSION:
         is_sessionless = epoch == FINAL_EPOCH or (epoch == INITIAL_EPOCH and node.fetch_sessions.refuses(len(asked)))

@@ -67,6 +67,8 @@ def read_partitions(
                     if recent is None:
                         return None
                 file, position, size, records = recent
+                if params.withheld_bytes and size == limit < partition_max:
+                    return None  # The link's limit may have cut off the first batch with records.
                 if records is None:
                     # A file range keeps its file open until it is sent, and the general path limits those.
                     if log.are_files_scarce:

@@ -19,8 +19,13 @@ def limit_to_link(max_bytes: int, min_bytes: int, context: RequestContext) -> in
     if info is None or is_near(info):
         connection.is_near, connection.response_limit = True, None
         return max_bytes
-    limit = connection.response_limit = connection.response_limit or ResponseLimit(info)
-    limit.update(info)
+    limit, now_s = connection.response_limit, connection.server.monotonic()
+    if limit is None:
+        # The hash, because a client id can have 32 KB.
+        consumer = connection.client_host, connection.principal, hash(context.client_id)
+        limit = connection.response_limit = connection.server.paused_consumers.create_limit(consumer, info, now_s)
+    else:
+        limit.update(info, now_s)
     return min(max_bytes, max(limit.max_bytes, 2 * min_bytes))
 
 

@@ -1,12 +1,16 @@
 """Limits a consumer's fetch responses to the bytes that its link delivers in two seconds. Pure.
 
 Clients allow responses of 50 MB, and repeat a request whose whole response does not arrive within their timeout. So on
-a slow link they would download the same records forever. A distant connection begins with a small limit, because it may
-have replaced one that has just timed out. Kafka has no counterpart.
+a slow link they would download the same records forever. A distant consumer begins with a small limit, which grows with
+each response that arrives quickly. Kafka has no counterpart.
+
+Only the link may lower the limit. Many consumers do not read their socket while they process a batch, so that time is
+not counted. If such a pause exceeds their request timeout, they reconnect, and keep their limit (`PausedConsumers`).
 """
 
 from __future__ import annotations
 
+from collections.abc import Hashable
 from typing import Final
 
 from common.tcp_info import TcpInfo
@@ -19,25 +23,95 @@ FIRST_BYTES: Final = 128 << 10
 BYTES_MIN: Final = 32 << 10
 GROWTH_MAX: Final = 8
 """A short transfer proves little, because many links let a burst pass above their rate."""
+DELAYED_ACK_S: Final = 0.04
+"""A receiver that does not read acknowledges this much later, which makes the round trip look longer."""
+UNDERESTIMATE_MAX: Final = 3
+"""The delay may also come from the link. A response then takes up to this many times `RESPONSE_S`."""
+PAUSE_S: Final = 1.0
+"""A consumer that has sent no fetch for this long is pausing. An idle one sends one every 500 ms by default."""
+KEPT_S: Final = 3600.0
+PAUSED_CONSUMERS_MAX: Final = 1000
 
 
 def is_near(info: TcpInfo) -> bool:
     return info.round_trip_s < NEAR_S
 
 
-class ResponseLimit:
-    __slots__ = ("_last", "max_bytes", "read_order")
+def _estimate_transfer_s(before: TcpInfo, after: TcpInfo) -> float:
+    """Returns the time that the link needed for the bytes between two samples, without the receiver's pauses.
 
-    def __init__(self, info: TcpInfo) -> None:
+    The receive window is full during a pause, but also while a small window waits for a long link. So that time counts
+    only as far as the bytes need it at one window per round trip.
+    """
+    size, busy_s = after.acked_bytes - before.acked_bytes, after.busy_s - before.busy_s
+    window_full_s = after.window_full_s - before.window_full_s
+    window_bytes = max(before.window_bytes, after.window_bytes)  # It may be closed at the moment of a sample.
+    measured_s = after.smoothed_round_trip_s
+    round_trip_s = max(measured_s - DELAYED_ACK_S, measured_s / UNDERESTIMATE_MAX)
+    # The kernel's delivery rate is a single sample, and often far too low. It stands in before Linux 5.4.
+    bytes_per_s = window_bytes / round_trip_s if window_bytes and round_trip_s else after.delivery_rate
+    return busy_s - max(window_full_s - size / bytes_per_s, 0) if bytes_per_s else busy_s
+
+
+class ResponseLimit:
+    """The limit for the responses on one connection."""
+
+    __slots__ = ("_last", "consumer", "has_delivered", "max_bytes", "read_order", "updated_s")
+
+    def __init__(self, consumer: Hashable, info: TcpInfo, now_s: float, max_bytes: int = FIRST_BYTES) -> None:
+        self.consumer = consumer
+        """It is equal for the successive connections of a consumer."""
         self._last = info
-        self.max_bytes = FIRST_BYTES
+        self.updated_s = now_s
+        self.max_bytes = max_bytes
+        self.has_delivered = False
+        """Whether the consumer has fetched again after a response that was more than a small one."""
         self.read_order: dict[object, int] = {}
         """For a consumer without a session, the place of each partition in its next fetch."""
 
-    def update(self, info: TcpInfo) -> None:
+    def update(self, info: TcpInfo, now_s: float) -> None:
         """Takes the statistics at the next request, which acknowledges the last response."""
-        size, busy_s = info.acked_bytes - self._last.acked_bytes, info.busy_s - self._last.busy_s
-        self._last = info
-        deliverable = int(size * RESPONSE_S / max(busy_s, RESPONSE_S / GROWTH_MAX))
+        self.has_delivered |= info.acked_bytes - self._last.acked_bytes >= BYTES_MIN
+        self.max_bytes = self.compute_next(info)
+        self._last, self.updated_s = info, now_s
+
+    def compute_next(self, info: TcpInfo) -> int:
+        """Returns the limit that follows from the bytes that were sent since the last request."""
+        size, transfer_s = info.acked_bytes - self._last.acked_bytes, _estimate_transfer_s(self._last, info)
+        deliverable = int(size * RESPONSE_S / max(transfer_s, RESPONSE_S / GROWTH_MAX))
         # A quick response lowers nothing: a small one takes a round trip on any link.
-        self.max_bytes = max(deliverable, BYTES_MIN if busy_s > RESPONSE_S else self.max_bytes)
+        return max(deliverable, BYTES_MIN if transfer_s > RESPONSE_S else self.max_bytes)
+
+
+class PausedConsumers:
+    """Keeps the limits of consumers whose connection has closed during a pause, each for the consumer's next one.
+
+    A limit is passed on only by a connection on which a response has arrived. So a wrong limit cannot make one
+    connection after another time out, as it could behind a proxy, whose slow link looks like a pause.
+    """
+
+    def __init__(self) -> None:
+        self._limits: dict[Hashable, list[tuple[int, float]]] = {}
+        """The limits and the times of closing. The consumers of one machine often have the same client id."""
+        self._count = 0
+
+    def on_closed(self, limit: ResponseLimit, info: TcpInfo | None, now_s: float) -> None:
+        """`info` has the connection's last statistics, which show whether it has timed out because of the link."""
+        if info is None or not limit.has_delivered or now_s - limit.updated_s < PAUSE_S:
+            return
+        if limit.compute_next(info) < limit.max_bytes:
+            return  # The link has become slower, and an unfinished transfer does not show how slow.
+        if self._count >= PAUSED_CONSUMERS_MAX:
+            self._count -= len(self._limits.pop(next(iter(self._limits))))
+        self._limits.setdefault(limit.consumer, []).append((limit.max_bytes, now_s))
+        self._count += 1
+
+    def create_limit(self, consumer: Hashable, info: TcpInfo, now_s: float) -> ResponseLimit:
+        """Returns the limit for a connection's first fetch."""
+        if not (kept := self._limits.get(consumer)):
+            return ResponseLimit(consumer, info, now_s)
+        max_bytes, closed_s = kept.pop()
+        self._count -= 1
+        if not kept:
+            del self._limits[consumer]
+        return ResponseLimit(consumer, info, now_s, max_bytes if now_s - closed_s < KEPT_S else FIRST_BYTES)

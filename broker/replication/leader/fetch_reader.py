@@ -72,6 +72,8 @@ class FetchParams(msgspec.Struct, frozen=True, gc=False):
     rack: str = ""
     """Of the consumer."""
     listener_name: str = ""
+    withheld_bytes: int = 0
+    """By how much the limit for a distant consumer's link has lowered `max_bytes`."""
 
     @property
     def is_from_follower(self) -> bool:
@@ -117,6 +119,7 @@ class FetchResult:
         "backlog_bytes",
         "cold",
         "failures",
+        "has_records",
         "is_urgent",
         "remaining_bytes",
         "remote_wait_ms",
@@ -132,6 +135,8 @@ class FetchResult:
         """The part of it that is left for a follower's partitions outside the ISR."""
         self.responses: PartitionResponses = []
         self.size = 0
+        self.has_records = False
+        """Whether a whole batch with records is known to be in the response. Only `_fit_to_records` looks for one."""
         self.is_urgent = False
         """Whether there is an error, a divergence, a preferred read replica or remote records, which must be returned
         without waiting."""
@@ -171,7 +176,7 @@ def read_all(
             is_backlog = params.replica_id >= 0 and params.replica_id not in replica.state.maximal_isr
             if is_backlog and (result.size or requested.max_bytes >= params.max_bytes):
                 budget = min(budget, max(0, result.backlog_bytes))
-            data, size = _read(manager, replica, params, requested, budget, min_one_batch, is_first_read, wait)
+            data, size = _read(manager, replica, params, requested, budget, min_one_batch, is_first_read, result, wait)
             if is_backlog:
                 result.backlog_bytes -= size
         except RemoteOffsetError:
@@ -310,6 +315,7 @@ def _read(
     max_bytes: int,
     min_one_batch: bool,
     is_first_read: bool,
+    result: FetchResult,
     wait: bool,
 ) -> tuple[PartitionData, int]:
     replica.stats.total_fetch_requests += 1
@@ -336,6 +342,8 @@ def _read(
     aborted: list[FetchResponse.AbortedTransaction] | None = None
     records: Any = b""
     size = 0
+    if params.withheld_bytes and divergence is None and requested.fetch_offset != end_offset:
+        max_bytes = _fit_to_records(log, params, requested, max_bytes, end_offset, result, wait)
     if divergence is not None or (
         params.replica_id >= 0 and manager.is_held_back(replica, params.replica_id, requested.fetch_offset)
     ):
@@ -389,6 +397,34 @@ def _read(
         if requested.fetch_offset < removed_end:
             encode_tag(data, Tag.REMOVED_TOMBSTONES, removed_end)
     return data, size
+
+
+def _fit_to_records(
+    log: Log,
+    params: FetchParams,
+    requested: FetchPartition,
+    max_bytes: int,
+    end_offset: int,
+    result: FetchResult,
+    wait: bool,
+) -> int:
+    """Returns a partition's bytes under the link's limit, so that it gets a whole batch with records or nothing.
+
+    Compaction leaves batches without records, and some clients, such as KafkaJS, advance only by records. If the limit
+    cut off the batch behind an empty one, they would fetch the same bytes forever. So the first partition with records
+    may exceed it, within the client's own limits. A later one gets nothing, and so comes first in the next fetch.
+    """
+    allowed_bytes = min(requested.max_bytes, params.max_bytes + params.withheld_bytes - result.size)
+    if (result.has_records or result.cold) and not 0 < max_bytes < allowed_bytes:
+        return max_bytes
+    found = log.read(requested.fetch_offset, allowed_bytes, max_offset=end_offset, min_one_batch=False, wait=wait)
+    needed_bytes = found.size_with_first_record(requested.fetch_offset, wait=wait)
+    if needed_bytes is None:
+        return max_bytes
+    had_records, result.has_records = result.has_records, True
+    if needed_bytes <= max_bytes:
+        return max_bytes
+    return 0 if had_records else needed_bytes
 
 
 def _read_remote(

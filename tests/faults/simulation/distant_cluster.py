@@ -9,6 +9,8 @@ from protocol.messages.alter_partition_reassignments import (
 )
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.records.batch import iter_batches
+from protocol.records.builder import build_batch
+from protocol.records.record import Record
 from tests.faults.simulation.loop import Life
 from tests.faults.simulation.network import Link
 from tests.support.virtual_topics import TopicCluster
@@ -25,6 +27,7 @@ class DistantCluster(TopicCluster):
     def __init__(self, size, properties, **options):
         super().__init__(size, properties, **options)
         self.counts = Counter()
+        self.has_gaps = False
 
     def move_away(self, host, round_trip_s, mbit):
         self.loop.network.distant[host] = Link(round_trip_s, mbit * MBIT)
@@ -37,6 +40,21 @@ class DistantCluster(TopicCluster):
             for size in sizes:
                 assert not await self.produce(BACKLOG, number, size)
 
+    async def fill_compacted(self, partitions):
+        """Like `fill`, for batches as compaction leaves them. Each is a list of record sizes, with None for a removed
+        record."""
+        await self.fill([[]] * len(partitions))
+        self.has_gaps = True
+        for number, batches in enumerate(partitions):
+            log = self.nodes[1].node.broker.replicas.find(BACKLOG, number).log
+            for sizes in batches:
+                first, now_ms = log.log_end_offset, self.clock.wall_ms()
+                records = [Record(offset, now_ms, b"", bytes(size)) for offset, size in enumerate(sizes, first) if size]
+                offsets = {"base_offset": first, "last_offset": first + len(sizes) - 1}
+                batch = build_batch(records, **offsets, max_timestamp=now_ms, partition_leader_epoch=0)
+                log.append_as_follower(batch, leader_epoch=0, now_ms=now_ms)
+            assert not await self.produce(BACKLOG, number, 10)  # It advances the high watermark.
+
     async def add_replica(self, node):
         cls = AlterPartitionReassignmentsRequest
         partitions = [cls.ReassignablePartition(partition_index=each, replicas=[1, node]) for each in self.numbers]
@@ -48,12 +66,19 @@ class DistantCluster(TopicCluster):
 
 
 class DistantConsumer:
-    """It has the usual limits of 50 MiB and 1 MiB, and always names its partitions in the same order."""
+    """It has the usual limits of 50 MiB and 1 MiB, and always names its partitions in the same order.
 
-    def __init__(self, cluster, *, has_session=False, min_bytes=1):
+    Like KafkaJS, it advances only by records. Like Java, it sends the next fetch before it processes a response for
+    `pause_s`, and does not read its socket meanwhile.
+    """
+
+    def __init__(self, cluster, *, has_session=False, min_bytes=1, partition_max_bytes=1 << 20, pause_s=0):
         self._cluster = cluster
         self._first_epoch = 0 if has_session else -1
         self._min_bytes = min_bytes
+        self._partition_max_bytes = partition_max_bytes
+        self._pause_s = pause_s
+        self._is_processing = False
         self.offsets = [0] * len(cluster.numbers)
         self.response_sizes = []
         self.timeouts = 0
@@ -67,19 +92,26 @@ class DistantConsumer:
             session_id, epoch = 0, self._first_epoch
             try:
                 while not until():
+                    if self._is_processing:
+                        client.transport.pause_reading()
+                        self._cluster.loop.call_later(self._pause_s, client.transport.resume_reading)
+                    self._is_processing = False
                     async with asyncio.timeout(REQUEST_TIMEOUT_S):
                         session_id = await self._fetch(client, session_id, epoch)
+                    self._is_processing = bool(self._pause_s)
                     epoch += bool(session_id)
             except TimeoutError:
                 self.timeouts += 1
             except (OSError, EOFError):
                 pass
             finally:
-                client.close()
+                client.transport.abort()  # A socket with unread bytes is reset.
 
     async def _fetch(self, client, session_id, epoch):
         partitions = [
-            FetchRequest.FetchPartition(partition=number, fetch_offset=offset, partition_max_bytes=1 << 20)
+            FetchRequest.FetchPartition(
+                partition=number, fetch_offset=offset, partition_max_bytes=self._partition_max_bytes
+            )
             for number, offset in enumerate(self.offsets)
         ]
         topics = [FetchRequest.FetchTopic(topic=BACKLOG, partitions=partitions)]
@@ -89,8 +121,10 @@ class DistantConsumer:
         found = [each for topic in response.responses for each in topic.partitions]
         assert epoch > 0 or [each.partition_index for each in found] == list(self._cluster.numbers)
         for data in found:
+            number = data.partition_index
             for batch in iter_batches(bytes(data.records), partial_tail=True):
-                assert batch.base_offset == self.offsets[data.partition_index]
-                self.offsets[data.partition_index] = batch.next_offset
+                if offsets := [each.offset for each in batch.records() if each.offset >= self.offsets[number]]:
+                    assert offsets[0] == self.offsets[number] or self._cluster.has_gaps
+                    self.offsets[number] = offsets[-1] + 1
         self.response_sizes.append(sum(len(each.records) for each in found))
         return response.session_id

@@ -217,12 +217,13 @@ class Network:
 
 
 class _SocketStatistics:
-    """The part of a socket that reports TCP_INFO."""
+    """The part of a socket that reports TCP_INFO. The peer's window just fills the link, or is closed."""
 
-    def __init__(self, round_trip_s: float) -> None:
-        self._round_trip_s = round_trip_s
+    def __init__(self, link: Link) -> None:
+        self._link = link
         self.acked_bytes = 0
         self.busy_s = 0.0
+        self.window_full_s = 0.0
 
     def fileno(self) -> int:
         return -1
@@ -231,7 +232,10 @@ class _SocketStatistics:
         pass
 
     def getsockopt(self, *_: int) -> bytes:
-        return TCP_INFO_FIELDS.pack(self.acked_bytes, int(self._round_trip_s * 1e6), int(self.busy_s * 1e6))
+        round_trip_s, rate = self._link
+        round_trip_us, busy_us, window_full_us = round_trip_s * 1e6, self.busy_s * 1e6, self.window_full_s * 1e6
+        fields = round_trip_us, self.acked_bytes, round_trip_us, rate, busy_us, window_full_us, rate * round_trip_s
+        return TCP_INFO_FIELDS.pack(*map(int, fields))
 
 
 class End(asyncio.Transport):
@@ -239,9 +243,10 @@ class End(asyncio.Transport):
 
     def __init__(self, network: Network, life: Life, host: str, peer_host: str, peer_port: int, context: Any) -> None:
         link = network.link(host, peer_host)
-        self._statistics = link and _SocketStatistics(link.round_trip_s)
+        self._statistics = link and _SocketStatistics(link)
         super().__init__({"peername": (peer_host, peer_port), "sockname": (host, 0), "socket": self._statistics})
         self._busy_since_s = 0.0
+        self._window_full_since_s: float | None = None
         self._has_reserved = False
         """Whether the first item of the queue is a packet that has its turn on the link."""
         self._peer_port = peer_port
@@ -376,6 +381,7 @@ class End(asyncio.Transport):
                 return  # `restore_link` resumes the delivery.
             is_open = not peer.is_closed and not peer.life.is_dead
             if is_open and not peer._is_reading and self._queue[0][1] != RST:
+                self._window_full_since_s = self._window_full_since_s or network.loop.now
                 return  # `resume_reading` resumes the delivery.
             if network.distant and not self._has_reserved and self._wait_for_link():
                 break
@@ -408,7 +414,8 @@ class End(asyncio.Transport):
                 now_s = self._network.loop.now
                 self._statistics.acked_bytes += len(item)
                 self._statistics.busy_s += now_s - self._busy_since_s
-                self._busy_since_s = now_s
+                self._statistics.window_full_s += now_s - (self._window_full_since_s or now_s)
+                self._busy_since_s, self._window_full_since_s = now_s, None
         if self._is_paused and self._queued_bytes <= self._high // 4 and not self.is_closed and not self.life.is_dead:
             self._is_paused = False
             if self.protocol is not None:

@@ -7,6 +7,7 @@ import sys
 import pytest
 
 from broker.metadata.image import ResourceType
+from broker.network.server.response_limit import FIRST_BYTES
 from common.tcp_info import read_tcp_info
 from protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from protocol.messages.share_fetch import ShareFetchRequest, ShareFetchResponse
@@ -21,21 +22,22 @@ from tests.faults.simulation.distant_cluster import (
 )
 from tests.faults.simulation.loop import Life
 from tests.faults.simulation.workers import GROUP_RESOURCE
-from tests.support.waiting import wait_until
+from tests.support.waiting import DEADLINE_S, wait_until
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="TCP_INFO needs Linux")
 
 
-def read(partitions, link, until, settings=None, **options):
+def read(partitions, link, until, settings=None, *, is_compacted=False, allows_timeouts=False, **options):
     cluster, consumers = DistantCluster(1, {}), []
 
     async def test():
-        await cluster.fill(partitions)
+        await (cluster.fill_compacted if is_compacted else cluster.fill)(partitions)
         if settings:
             await cluster.configure(ResourceType.BROKER, "", settings)
         cluster.move_away(CONSUMER_HOST, *link)
         consumers.append(consumer := DistantConsumer(cluster, **options))
-        await asyncio.wait_for(consumer.read(lambda: until(consumer) or consumer.timeouts), 120)
+        reading = consumer.read(lambda: until(consumer) or (consumer.timeouts and not allows_timeouts))
+        await asyncio.wait_for(reading, 120)
 
     cluster.run(test)
     return consumers[0]
@@ -57,6 +59,50 @@ def test_without_the_setting_the_same_response_times_out():
 def test_a_fast_link_soon_has_no_limit_and_a_near_one_never(round_trip_s, responses):
     consumer = read([[100_000] * 10] * 6, (round_trip_s, 1000), lambda each: each.offsets == [10] * 6)
     assert len(consumer.response_sizes) == responses
+
+
+@pytest.mark.parametrize("round_trip_s", [0.003, 0.05])
+@pytest.mark.parametrize("pause_s", [4, 2 * REQUEST_TIMEOUT_S])
+def test_a_pausing_consumer_has_no_limit_from_its_fourth_response_on(round_trip_s, pause_s):
+    """After the longer pause, each fetch has timed out, and the consumer repeats it on a new connection."""
+    link, partitions = (round_trip_s, 1000), [[500_000] * 12] * 3
+    consumer = read(partitions, link, lambda each: len(each.response_sizes) == 5, allows_timeouts=True, pause_s=pause_s)
+    assert bool(consumer.timeouts) == (pause_s > REQUEST_TIMEOUT_S)
+    assert consumer.response_sizes[0] < 1 << 20 and consumer.response_sizes[3:] == [3 << 20] * 2
+
+
+def test_a_pausing_consumer_on_a_slow_link_keeps_a_small_limit():
+    consumer = read([[30_000] * 30] * 3, (0.1, 1), lambda each: len(each.response_sizes) == 6, pause_s=4)
+    assert not consumer.timeouts and max(consumer.response_sizes) < 3 * MBIT
+
+
+@pytest.mark.parametrize("has_session", [False, True])
+@pytest.mark.parametrize(
+    "partitions",
+    [
+        pytest.param([[[None], [500_000]]], id="an empty batch"),
+        pytest.param([[[None]] * 200 + [[500_000]]], id="many empty batches"),
+        pytest.param([[[100, None, None], [500_000]]], id="a batch without its last records"),
+        pytest.param([[[None], [500_000]]] * 3, id="several partitions"),
+        pytest.param([[[100]], [[None], [500_000]]], id="behind a short partition"),
+    ],
+)
+def test_every_limited_response_has_a_whole_batch_with_records(partitions, has_session):
+    ends, positions = [sum(map(len, batches)) + 1 for batches in partitions], []
+
+    def has_ended(consumer):
+        if len(consumer.response_sizes) == len(positions):
+            assert consumer.offsets not in positions, f"no record in {consumer.response_sizes[-1]} bytes"
+            positions.append(consumer.offsets.copy())
+        return consumer.offsets == ends
+
+    assert not read(partitions, (0.05, 1), has_ended, is_compacted=True, has_session=has_session).timeouts
+
+
+def test_a_batch_behind_an_empty_one_does_not_exceed_the_consumers_own_limit():
+    options = {"is_compacted": True, "partition_max_bytes": 200_000}
+    consumer = read([[[None], [500_000]]], (0.05, 1), lambda each: each.response_sizes, **options)
+    assert consumer.response_sizes == [FIRST_BYTES]
 
 
 def test_the_consumers_own_minimum_holds():
@@ -86,7 +132,12 @@ def test_the_kernel_has_the_fields_where_they_are_read():
         with server.accept()[0] as accepted:
             accepted.sendall(bytes(5000))
             wait_until(lambda: read_tcp_info(accepted).acked_bytes == 5000)
-            assert read_tcp_info(accepted).round_trip_s > 0
+            info = read_tcp_info(accepted)
+            assert 0 < info.round_trip_s < DEADLINE_S and 0 < info.smoothed_round_trip_s < DEADLINE_S
+            assert info.window_bytes > 5000 and info.delivery_rate > 0 and info.window_full_s == 0
+            accepted.setblocking(False)
+            accepted.send(bytes(50 << 20))  # The peer reads none of it.
+            wait_until(lambda: (info := read_tcp_info(accepted)).busy_s >= info.window_full_s > 0)
         assert read_tcp_info(accepted) is None
 
 

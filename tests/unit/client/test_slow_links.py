@@ -39,7 +39,7 @@ class SlowSocket:
         self._timeout_s = seconds
 
     def getsockopt(self, *_):
-        return TCP_INFO_FIELDS.pack(int(self._acked), 1, 0)
+        return TCP_INFO_FIELDS.pack(1, int(self._acked), 1, 0, 0, 0, 0)
 
     def send(self, data):
         self.real.sendall(data)

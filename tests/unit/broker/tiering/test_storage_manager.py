@@ -44,11 +44,11 @@ COMPRESSED = {"compression.enabled": "true"}
 class SourceSegment:
     """Batches of random sizes, with gaps between offsets and with timestamps out of order."""
 
-    def __init__(self, seed=0, compression=0):
+    def __init__(self, seed=0, compression=0, empty=()):
         rng, offset = random.Random(seed), START
         offsets, times = OffsetIndex(START), TimeIndex(START)
         self.batches, self.records, self.data, largest = [], [], b"", (-1, START)
-        for _ in range(40):
+        for number in range(40):
             offset += rng.choice((0, 0, 0, 3))
             value = rng.randbytes(rng.choice((1, 30, 400)))
             records = [
@@ -57,6 +57,8 @@ class SourceSegment:
             ]
             offset = records[-1].offset + 1
             batch = bytes(build_batch(records, compression=compression))
+            if number in empty:
+                batch = build_batch((), base_offset=records[0].offset, last_offset=offset - 1, max_timestamp=0)
             largest = max(largest, (max(each.timestamp for each in records), offset - 1), key=lambda pair: pair[0])
             if self.data and rng.random() < 0.3:
                 offsets.append(offset - 1, len(self.data))
@@ -214,6 +216,14 @@ async def test_random_reads_return_whole_batches_within_their_limits(setup, seed
             assert (found.size, found.first_batch_size) == (len(content(found)), len(expected[0]) if count else 0)
             assert not count or later[count - 1][1] < found.upper_bound_offset
             assert count == len(later) or found.upper_bound_offset <= max(later[count][0], offset)
+
+
+@pytest.mark.parametrize(("first", "end", "expected"), [(3, None, 6), (3, 5, 4), (38, None, 39)])
+async def test_a_read_begins_with_a_batch_that_has_records_if_it_can(setup, first, end, expected):
+    source, manager = SourceSegment(empty={3, 4, 5, 38, 39}), setup.manager({})
+    await setup.copy(manager, source)
+    found = await manager.read(source.segment, source.batches[first][0], 1, source.batches[end][0] if end else 1 << 40)
+    assert content(found) == source.batches[expected][2]
 
 
 async def test_only_some_entries_of_a_long_index_are_cached(setup, monkeypatch):
