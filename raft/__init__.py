@@ -1,8 +1,9 @@
 """KRaft, Apache Kafka's Raft protocol, as a pure state machine.
 
-Start at `quorum.py`: `step(event, now) -> effects`. The order of the effects is the durability contract: the
-quorum-state file is on disk before a vote or an epoch is sent, and the log is synced before its end offset counts.
-`driver.py` performs the effects. Only `driver.py`, `syncing.py` and `listeners.py` use asyncio.
+The controllers use it to elect a leader and replicate the metadata log; brokers follow as observers. Start at
+`quorum.py`: `step(event, now) -> effects`. The order of the effects is the durability contract: the quorum-state file
+is on disk before a vote or an epoch is sent, and the log is synced before its end offset counts. `driver.py` performs
+the effects. Only `driver.py`, `syncing.py` and `listeners.py` use asyncio.
 
 Syncs are batched (group commit): one runs at a time, and the next covers all appends since. In a quorum of one, the
 NoOpRecord of an idle controller waits up to five seconds to share another sync.

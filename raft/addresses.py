@@ -12,7 +12,10 @@ from raft.voters import Address, Node
 
 
 class AddressBook:
-    """Either address of a member may be out of date. After a failure the other one gets the next request."""
+    """Extra addresses of quorum members, tried before the addresses in the voter set.
+
+    Either address of a member may be out of date, so after a failed request the next request goes to the other address.
+    """
 
     def __init__(self) -> None:
         self._addresses: Mapping[int, Address] = {}
@@ -23,7 +26,7 @@ class AddressBook:
         self._addresses = dict(addresses)
 
     def resolve(self, node: Node) -> Node:
-        """Returns the node with the address to try now."""
+        """Returns the node with the address to try next: the address book's, unless that failed last time."""
         address = self._addresses.get(node.id)
         return node if address is None or node.id in self._failed else Node(node.id, *address)
 

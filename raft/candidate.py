@@ -13,8 +13,11 @@ from raft.voters import NO_ENDPOINTS, Endpoints, ReplicaKey, VoterSet
 
 
 class EpochElection:
-    """The votes by voter id: granted, rejected or pending. A later response replaces an earlier one. The node's vote
-    for itself counts only if it is a voter (see `Quorum.may_start_election`)."""
+    """The tally of one election: which voters have granted their vote, rejected it, or not responded yet.
+
+    A later response replaces an earlier one. The node's vote for itself counts only if it is a voter (see
+    `Quorum.may_start_election`).
+    """
 
     __slots__ = ("_votes", "voters")
 
@@ -49,7 +52,10 @@ class EpochElection:
 
 @dataclass(slots=True)
 class Prospective:
-    """Collects pre-votes. It keeps the current epoch's leader and its own vote."""
+    """The state of a node that is collecting pre-votes.
+
+    The node still remembers the current epoch's leader and its own vote in that epoch.
+    """
 
     epoch: int
     election: EpochElection
@@ -62,7 +68,7 @@ class Prospective:
 
 @dataclass(slots=True)
 class Candidate:
-    """Collects votes in a new epoch. `voted_key` is this node."""
+    """The state of a node that has started a new epoch and is collecting votes. `voted_key` is this node's own key."""
 
     epoch: int
     election: EpochElection

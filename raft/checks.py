@@ -14,7 +14,10 @@ if TYPE_CHECKING:
     from raft.quorum import Quorum
 
 EPOCH_MAX: Final = 2**31 - 2**20
-"""No quorum reaches this epoch through elections. Higher ones are rejected, since they would leave no room for more."""
+"""The highest epoch that is accepted in a request.
+
+Elections alone never reach it, and a higher epoch would leave too little room for further elections.
+"""
 
 
 def is_wrong_cluster(quorum: Quorum, cluster_id: str | None) -> bool:
@@ -47,8 +50,11 @@ def is_intended_here(quorum: Quorum, key: ReplicaKey) -> bool:
 def handle_common(
     quorum: Quorum, error: ErrorCode, leader_id: int | None, epoch: int, endpoints: Endpoints, source: Node
 ) -> bool | None:
-    """Handles the parts common to all responses: a newer epoch, a leader, or a generic error. Returns whether the next
-    request may be sent immediately, or None to leave the rest to the API's own handler."""
+    """Handles what every Raft response can contain: a newer epoch, a newly known leader, or a generic error.
+
+    Returns True if the next request may be sent immediately, False to back off, or None if the API's own handler must
+    process the response.
+    """
     if leader_id is not None and not endpoints:
         endpoints = quorum.membership.voters.listeners(leader_id)  # from a version that does not name them
     if epoch < quorum.epoch or error == ErrorCode.UNKNOWN_LEADER_EPOCH:

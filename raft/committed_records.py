@@ -1,12 +1,14 @@
-"""Stops a member before it gives up committed records for those of another history.
+"""Stops a member before it would truncate committed records to follow a leader whose log has diverged.
 
 Raft never truncates a committed record, provided that every majority includes a voter that has it. An operator can
-break that by adding empty voters to the configuration, or by putting old copies of several disks back. Only the
-operator knows which history is the right one, so the member stops with its log unchanged. Apache Kafka truncates.
+break that by adding empty voters to the configuration, or by restoring old copies of several disks. The cluster then
+has two histories of metadata. Only the operator knows which is right, so the member stops with its log unchanged.
+Apache Kafka truncates.
 
-An end that changes nothing is no history, and is given up. The driver reads it only when a leader lacks it.
+If the records that the leader lacks change no metadata (such as NoOpRecords), they are truncated anyway. The driver
+inspects them only when a leader lacks them.
 
-The same holds for an observer. Its log never leads, but its partitions have the records of its own history.
+Observers stop too. An observer never leads, but its partitions hold records that belong to its own metadata history.
 """
 
 from __future__ import annotations
@@ -20,7 +22,9 @@ from raft.voters import Membership
 
 
 def check_truncation(config: QuorumConfig, leader_id: int | None, offset: int, high_watermark: int) -> None:
-    """Raises QuorumInvariantError if the leader would make the log end at an offset below committed records."""
+    """Raises QuorumInvariantError if truncating the log to `offset`, as the leader demands, would drop committed
+    records.
+    """
     committed_offset = max(high_watermark, config.stored_committed_offset)
     if offset >= committed_offset:
         return
@@ -31,8 +35,11 @@ def check_truncation(config: QuorumConfig, leader_id: int | None, offset: int, h
 
 
 def check_same_history(config: QuorumConfig, leader_id: int, end_offset: int, leader_offset: int) -> None:
-    """Raises QuorumInvariantError if the two logs do not follow the same `barnabas keep-history`. Adopting the leader's
-    metadata would leave this node's partitions with the records of another history."""
+    """Raises QuorumInvariantError if this node's log and the leader's do not descend from the same run of `barnabas
+    keep-history`.
+
+    Adopting the leader's metadata would leave this node's partitions with the records of another history.
+    """
     if end_offset == 0 or is_same_history(end_offset, leader_offset):
         return
     if count_choices(leader_offset) > count_choices(end_offset):

@@ -16,7 +16,7 @@ from raft.voters import Node
 
 INFINITY = float("inf")
 REFUSALS_MIN = 5
-"""This many consecutive rejections may be transient. After that, the backoff grows."""
+"""The number of consecutive rejections by a peer after which the retry backoff starts to grow."""
 BACKOFF_MAX_MS = 1000
 
 
@@ -31,7 +31,7 @@ class _State(Enum):
 
 @dataclass(slots=True)
 class _Connection:
-    """The state of a connection. The request times out, or the backoff ends, at `until_ms`."""
+    """A peer's pending request or backoff. The request times out, or the backoff ends, at `until_ms`."""
 
     state: _State
     until_ms: float
@@ -54,19 +54,22 @@ class RequestManager:
         self._random = random
         self._connections: dict[int, _Connection] = {}
         self._refusals: dict[int, int] = {}
-        """Consecutive rejections by node. The count survives state transitions."""
+        """The number of consecutive rejections, by node id. The count survives Raft state transitions."""
         self._last_correlation_id = 0
 
     def set_bootstrap_servers(self, servers: Sequence[Node]) -> None:
         self._bootstrap_servers = list(servers)
 
     def add_bootstrap_server(self, server: Node) -> None:
-        """Adds a server, in place of an earlier one with its id, unless its address is known."""
+        """Adds a bootstrap server unless its address is already listed.
+
+        It replaces any earlier server with the same id.
+        """
         if all((each.host, each.port) != (server.host, server.port) for each in self._bootstrap_servers):
             self._bootstrap_servers = [*(each for each in self._bootstrap_servers if each.id != server.id), server]
 
     def set_voters(self, voters: Sequence[Node]) -> None:
-        """They are asked like bootstrap servers, because the configured ones may all have been retired."""
+        """Sets the voters to contact in addition to the bootstrap servers, which may all have been retired."""
         self._voters = voters
 
     def _list_servers(self) -> list[Node]:
@@ -128,8 +131,10 @@ class RequestManager:
         )
 
     def ready_bootstrap_server(self, now_ms: float) -> Node | None:
-        """Returns a ready bootstrap server, searching from a random position; None while any request is in flight or
-        all are backing off."""
+        """Returns a bootstrap server that can be sent a request now, searching from a random position.
+
+        Returns None while any request is in flight, or if all servers are backing off.
+        """
         servers = self._list_servers()
         if not servers or self.has_request_in_flight(now_ms):
             return None

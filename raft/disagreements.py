@@ -60,8 +60,10 @@ def on_refusal(quorum: Quorum, node: Node, code: int) -> bool:
 
 
 def on_older_epoch(quorum: Quorum, node: Node, epoch: int) -> bool:
-    """Reports a node that is in an older epoch. If it belongs to this quorum at all, it learns of the newer epoch
-    through an election. Returns False, like `on_refusal`."""
+    """Reports a peer that responded with an older epoch than this node's. Returns False, so that the caller backs off.
+
+    If the peer belongs to this quorum at all, it learns of the newer epoch through an election.
+    """
     _report_refusal(
         quorum,
         node,
@@ -73,7 +75,7 @@ def on_older_epoch(quorum: Quorum, node: Node, epoch: int) -> bool:
 
 
 def on_accepted(quorum: Quorum, node: Node) -> None:
-    """Records a response that is not a rejection."""
+    """Resets a peer's rejection count and reported error, because the peer has accepted a request."""
     quorum.connections.forget_refusals(node)
     quorum.peer_errors.resolve(_refusal_of(node), "accepts requests again")
 
@@ -124,8 +126,10 @@ def on_missing_address(quorum: Quorum, voter_id: int, endpoints: Endpoints) -> N
 
 
 def on_control_records(quorum: Quorum, records: Iterable[ControlRecord]) -> None:
-    """Compares the voters in the first record of the current epoch with ours. Static voters come from each node's
-    configuration, so they can differ."""
+    """Logs a warning if the voters in the leader's LeaderChange record differ from this node's static voters.
+
+    Static voters come from each node's own configuration, so they can differ.
+    """
     if quorum.membership.kraft_version > 0 or len(quorum.membership.voters) == 0:
         return
     own = quorum.membership.voters.ids
@@ -143,7 +147,9 @@ def on_control_records(quorum: Quorum, records: Iterable[ControlRecord]) -> None
 
 
 def on_fresh_record(quorum: Quorum, written_ms: int) -> None:
-    """Compares this node's clock with the leader's, which has just written the record."""
+    """Reports clock skew if the timestamp of a record that the leader has just written is far from this
+    node's clock.
+    """
     ahead_s = (written_ms - quorum.now.wall_ms) / 1000
     if abs(ahead_s) <= CLOCK_TOLERANCE_S:
         quorum.peer_errors.resolve("clock", "agrees with it again")

@@ -99,13 +99,17 @@ logger = logging.getLogger(__name__)
 
 CLEAN_INTERVAL_MS = 60_000
 SHUTDOWN_TIMEOUT_MS = 5_000
-SHUTDOWN_TIMEOUT_OF_OTHERS_MS = 1_000  # of a node that has no leadership to hand over
+SHUTDOWN_TIMEOUT_OF_OTHERS_MS = 1_000  # for a node that is not the leader
 COMMITTED_SYNC_PAUSE_S = 0.5
 NO_SPACE_RETRY_S = 0.5
 SENT_OFFSETS_KEPT = 32
 QUEUED_EFFECTS_MAX = 1000
-"""A disk may hang or be full for days. With this many effects behind it, a member that does not lead refuses requests
-and stops its timers. For the others, that is the same as a paused process."""
+"""The number of queued effects at which a member that is not the leader pauses: it rejects requests and stops its
+timers.
+
+Effects pile up while the disk hangs or is full, which may last for days. To the other members, this looks like a paused
+process.
+"""
 
 
 class Clock(Protocol):
@@ -128,7 +132,7 @@ class NoTransport:
 
 
 class NotLeaderError(Exception):
-    """The append was for an epoch that this node does not lead, or no longer leads."""
+    """Raised when records are appended for an epoch in which this node is not, or is no longer, the leader."""
 
 
 class LeaderAndEpoch(NamedTuple):
@@ -188,8 +192,10 @@ class RaftDriver:
         self._timer_at_ms = INFINITY
         self._cleaner: asyncio.TimerHandle | None = None
         self._unawaited: set[int] = set()
-        """Base offsets of pending batches that no request waits for. An idle controller writes such records
-        (NoOpRecord), and in a quorum of one no other member needs them."""
+        """Base offsets of pending batches that no request waits for, and that therefore need no immediate sync.
+
+        These are the NoOpRecords of an idle controller in a quorum of one.
+        """
         # For metrics: entries appended as leader, and their commit latency.
         self._uncommitted: deque[tuple[int, float]] = deque()
         self.appended_records = 0
@@ -197,21 +203,25 @@ class RaftDriver:
         self.commits = 0
         self.commit_latency_s = 0.0
         self.commit_latency_max_s = 0.0
-        """The maximum since the last scrape."""
+        """The highest commit latency since the metrics were last scraped."""
         self._fetched_snapshot: RawSnapshotWriter | None = None
         self._tasks: set[asyncio.Task[None]] = set()
         self._shutdown: asyncio.Future[bool] | None = None
         self._is_closed = False
         self._is_syncing_committed = False
         self.suspects_damage = asyncio.Event()
-        """Set when this node's files may be what keeps another member from catching up."""
+        """An event that is set when this node's log or snapshot may be damaged, which can keep another member from
+        catching up.
+        """
         self._sent_offsets: deque[int] = deque(maxlen=SENT_OFFSETS_KEPT)
 
     # ---- lifecycle
 
     async def start(self) -> None:
-        """Loads the state from disk and joins the quorum. A quorum of one is leader when this returns, or as soon as
-        its first records are synced."""
+        """Loads the Raft state from disk and joins the quorum.
+
+        A sole voter is the leader when this returns, or as soon as its first records are synced.
+        """
         assert self._quorum is None
         outline = self._log.outline()
         election = await self._disk.run(self._quorum_state.read)
@@ -234,8 +244,11 @@ class RaftDriver:
         self._step(NewClusterAllowed())
 
     async def close(self, timeout_ms: float | None = None, nobody_left: asyncio.Future[None] | None = None) -> None:
-        """Hands over leadership if possible, syncs, and stops. After a fault it only stops. `nobody_left` completes
-        when no other voter is left to take over."""
+        """Hands over leadership if possible, syncs the log, and stops the driver.
+
+        After a fault, the handover and the sync are skipped. `nobody_left` ends the wait for a handover: it completes
+        when no other voter is left to take over.
+        """
         if self._is_closed:
             return
         if timeout_ms is None:
@@ -302,8 +315,11 @@ class RaftDriver:
 
     @property
     def leader_silence_s(self) -> float:
-        """The time since any leader last responded to this node: 0 while it is the leader, infinity if none ever did.
-        Neither an election nor hearing of a leader through one resets it."""
+        """The seconds since any leader last responded to this node. The value is 0 on the leader itself, and infinity
+        if no leader has ever responded.
+
+        Holding an election, or learning a leader's id from an election, does not reset it.
+        """
         quorum = self._quorum
         if quorum is None:
             return INFINITY
@@ -311,8 +327,11 @@ class RaftDriver:
 
     @property
     def responsive_leader_id(self) -> int | None:
-        """The leader, unless it has been silent for longer than the fetch timeout. A voter that cannot win an election
-        goes back to its last known leader, so `leader_and_epoch` may name a dead one."""
+        """The leader's id, or None if there is no leader or it has been silent for longer than the fetch timeout.
+
+        In contrast, `leader_and_epoch` may name a dead leader, because a voter that cannot win an election goes back to
+        its last known leader.
+        """
         leader_id = self.leader_and_epoch.leader_id
         is_silent = self.leader_silence_s * 1000 > self.config.fetch_timeout_ms
         resigned = leader_id == self.node_id and not self.is_leader
@@ -361,8 +380,10 @@ class RaftDriver:
 
     @property
     def high_watermark(self) -> int | None:
-        """All records below this offset are committed. It is None until learned from the quorum, and never
-        decreases."""
+        """The offset below which all records are committed.
+
+        It is None until learned from the quorum, and never decreases.
+        """
         return self._high_watermark
 
     @property
@@ -379,7 +400,10 @@ class RaftDriver:
 
     @property
     def following_voters(self) -> list[int]:
-        """The other voters that fetch from this leader; none if this node does not lead."""
+        """The ids of the voters that have fetched from this leader within the fetch timeout.
+
+        Empty if this node is not the leader.
+        """
         state = self._started.state
         if not isinstance(state, Leader):
             return []
@@ -411,8 +435,11 @@ class RaftDriver:
         await self._listener_contexts.pop(id(listener)).close()
 
     def schedule_append(self, epoch: int, batch: DataBatch) -> int:
-        """Appends the batch atomically, and returns its last offset. It is committed when the high watermark passes
-        that offset; if leadership is lost first, it may never be. Raises NotLeaderError."""
+        """Appends a batch to the metadata log atomically, and returns its last offset.
+
+        The batch is committed when the high watermark passes that offset. If leadership is lost first, it may never be
+        committed. Raises NotLeaderError unless this node leads `epoch`.
+        """
         quorum = self._quorum
         if quorum is None or self._fault is not None or not quorum.is_leader or epoch < quorum.epoch:
             raise NotLeaderError(f"epoch {epoch} is not, or no longer, led by node {self.node_id}")
@@ -436,31 +463,38 @@ class RaftDriver:
             self._step(LogCleaned(snapshot_id))
 
     def resign(self, epoch: int) -> None:
-        """Resigns as leader of the epoch, if this node still is."""
+        """Resigns the leadership, if this node is still the leader of `epoch`."""
         self._step(ResignRequested(epoch))
 
     def use_addresses(self, addresses: Mapping[int, Address]) -> None:
-        """Sets addresses to try before the voter set's, and to look for the leader at."""
+        """Sets member addresses to try before those in the voter set. They also replace the bootstrap servers."""
         self._addresses.replace(addresses)
         if addresses:
             self._step(BootstrapServersChanged(tuple(addresses.values())))
 
     def force_sole_voter(self, lost: Iterable[ReplicaKey]) -> None:
-        """Makes this node the only voter, if `lost` are all the others. The caller must know that their disks are
-        gone."""
+        """Makes this node the only voter, provided that `lost` lists all other voters.
+
+        The caller must be certain that their disks are permanently lost.
+        """
         self._step(VotersLost(frozenset(lost)))
 
     def upgrade_kraft_version(self, epoch: int, kraft_version: int, validate_only: bool) -> None:
-        """Finalizes the level of kraft.version; from level 1, voters can change. Raises ApiError."""
+        """Finalizes kraft.version at the given level, or raises ApiError.
+
+        From level 1 on, voters can be added and removed.
+        """
         self._step(KRaftVersionRequested(epoch, kraft_version, validate_only))
         error = self._started.upgrade_error
         if error is not None:
             raise ApiError(error)
 
     def create_snapshot(self, snapshot_id: OffsetAndEpoch, timestamp: int) -> MetadataSnapshotWriter | None:
-        """Returns a writer for the state as of all records below the snapshot's offset. `timestamp` is that of the last
-        of them. Returns None if that snapshot exists, if the log has moved on past it, or if no batch begins there.
-        The offset must be committed."""
+        """Returns a writer for a snapshot of all records below `snapshot_id.offset`, which must be committed.
+
+        `timestamp` is the timestamp of the last of those records. Returns None if the snapshot already exists, if the
+        log start is past the offset, or if no batch begins at the offset.
+        """
         quorum = self._started
         outline = quorum.outline
         if snapshot_id in outline.snapshots or snapshot_id.offset < outline.start_offset:
@@ -487,7 +521,10 @@ class RaftDriver:
             return False
 
     async def _freeze_snapshot(self, raw: RawSnapshotWriter) -> None:
-        """Makes a snapshot durable, after the log that it covers, because recovery starts at the snapshot."""
+        """Makes a snapshot durable, after syncing the log up to its offset.
+
+        The log comes first because recovery starts at the snapshot and trusts everything before it.
+        """
         if self._started.synced_offset < raw.snapshot_id.offset:
             await self._syncer.wait_for(raw.snapshot_id.offset)
         await self._disk.run(raw.freeze)
@@ -545,7 +582,10 @@ class RaftDriver:
 
     @property
     def _is_paused(self) -> bool:
-        """A leader needs its timer to give up the leadership."""
+        """Whether this member has stopped its timers and rejects requests, because too many effects wait for the disk.
+
+        A leader never pauses, since it needs its timer to resign.
+        """
         return len(self._effects) >= QUEUED_EFFECTS_MAX and not self.is_leader
 
     def _arm_timer(self) -> None:
@@ -584,7 +624,7 @@ class RaftDriver:
     # ---- effects
 
     def _perform_all(self) -> None:
-        """Performs the effects in order. Effects that result from them are queued at the end."""
+        """Performs the queued effects in order. New effects that arise meanwhile join the end of the queue."""
         if self._is_performing:
             return
         self._is_performing = True
@@ -602,8 +642,10 @@ class RaftDriver:
             self._is_performing = False
 
     async def _wait_for_space(self, reason: NoSpaceError) -> None:
-        """Waits before the append is retried. Meanwhile no records are acknowledged, and the rest of the process keeps
-        running without new metadata."""
+        """Sleeps briefly before an append that failed for lack of disk space is retried.
+
+        Meanwhile no records are acknowledged, and the rest of the process keeps running without new metadata.
+        """
         if not self._is_out_of_space:
             self._is_out_of_space = True
             logger.error("cannot append to the metadata log until there is free space: %s", reason)
@@ -726,8 +768,11 @@ class RaftDriver:
         return self._started.synced_offset
 
     def _store_committed_offset(self) -> None:
-        """Leaves out the NoOpRecords of an idle quorum of one: losing them changes nothing, and a copy of its running
-        directory may well lack the last of them."""
+        """Stores the committed offset on disk, so that later runs refuse to truncate below it.
+
+        The stored offset excludes the trailing NoOpRecords of an idle quorum of one: losing them changes nothing, and a
+        copy made of the running node's directory may well lack the last of them.
+        """
         quorum = self._started
         if not quorum.installing:
             offset = min(self._committed_offset, quorum.synced_offset, self._syncer.awaited_offset)
@@ -738,7 +783,10 @@ class RaftDriver:
                 self._spawn(self._sync_committed_offset(job))
 
     async def _sync_committed_offset(self, job: Callable[[], None] | None) -> None:
-        """No commit waits for this, and the pauses limit its share of a busy disk."""
+        """Syncs the stored committed offset in the background.
+
+        No commit waits for this, and pauses between the syncs limit the load on a busy disk.
+        """
         while job is not None:
             await self._executor.run(job)
             await asyncio.sleep(COMMITTED_SYNC_PAUSE_S)
@@ -799,7 +847,12 @@ class RaftDriver:
             self._spawn(self._send_cold_records(effect, found))
 
     def _has_wrong_epoch(self, effect: SendRecords, records: Buffer) -> bool:
-        """No checksum covers it. A member would apply such a batch, and then find that its committed log diverges."""
+        """Whether a committed batch that is about to be sent has a leader epoch that contradicts the log's epoch
+        history.
+
+        The batch CRC does not cover the epoch. A member would apply the damaged batch, and then find that its committed
+        log diverges.
+        """
         ends = {}
         if effect.start_offset < self._committed_offset:
             with suppress(DecodeError):  # The member rejects that itself.
@@ -933,7 +986,10 @@ class RaftDriver:
 
 
 def _note_failure(done: asyncio.Future[None]) -> None:
-    """Logs that files could not be removed. They only waste space, and the next start tries again."""
+    """Logs a warning if old files of the metadata log could not be deleted.
+
+    They only waste space, and the next start tries again.
+    """
     fault = None if done.cancelled() else done.exception()
     if fault is not None:
         logger.warning("could not remove old files of the metadata log: %s", fault)

@@ -82,8 +82,10 @@ def on_vote_request(quorum: Quorum, event: RequestArrived, request: VoteRequest)
 
 
 def _check_vote(quorum: Quorum, partition: VoteRequest.PartitionData) -> ErrorCode:
-    """Validates a request's epochs and offset. A candidate's epoch is above that of its log; for a pre-vote they may be
-    equal."""
+    """Validates the epochs and the offset in a Vote request.
+
+    The candidate's epoch must be above the last epoch in its log; in a pre-vote the two may be equal.
+    """
     limit = partition.replica_epoch if partition.pre_vote else partition.replica_epoch - 1
     if partition.last_offset < 0 or not 0 <= partition.last_offset_epoch <= limit:
         return ErrorCode.INVALID_REQUEST
@@ -108,7 +110,9 @@ def _vote(quorum: Quorum, partition: VoteRequest.PartitionData) -> bool:
 
 
 def is_up_to_date(theirs: OffsetAndEpoch, ours: OffsetAndEpoch) -> bool:
-    """Whether a log that ends at `theirs` holds everything that a log which ends at `ours` may have committed."""
+    """Whether a log that ends at `theirs` is at least as up to date as a log that ends at `ours`, by Raft's voting
+    rule.
+    """
     return (theirs.epoch, theirs.offset) >= (ours.epoch, ours.offset)
 
 
@@ -149,7 +153,9 @@ def on_vote_response(quorum: Quorum, event: ResponseArrived, response: VoteRespo
 
 
 def lose_pre_vote(quorum: Quorum, prospective: Prospective) -> None:
-    """Follows the last known leader again if its address is known, or else waits for one."""
+    """Handles a lost pre-vote: follows the last known leader again if its address is known, or else waits
+    for a leader.
+    """
     leader_id = prospective.leader_id
     if leader_id is not None and leader_id != quorum.config.node_id and prospective.leader_endpoints:
         quorum.transition_to_follower(prospective.epoch, leader_id, prospective.leader_endpoints)
@@ -306,10 +312,12 @@ def on_request_failed(quorum: Quorum, event: ResponseArrived) -> None:
 
 
 def _on_refused(quorum: Quorum, node_id: int) -> None:
-    """Starts an election early, because the leader's process is gone. After a restart it is no longer leader, so there
-    is no need to wait for it, or to deny pre-votes for its sake. Kafka waits for the whole fetch timeout. The other
-    voters may still reach the leader, since a firewall also refuses connections. They then deny the pre-vote, and after
-    a few tries this voter waits like Kafka's."""
+    """Starts an election early if the leader refuses connections, because its process is then probably gone.
+
+    A restarted process is no longer the leader, so there is no need to wait for it or to deny pre-votes for its sake.
+    Kafka waits for the whole fetch timeout. A firewall also refuses connections, so the other voters may still reach
+    the leader. They then deny the pre-vote, and after a few tries this voter waits for the timeout, as in Kafka.
+    """
     follower = quorum.state
     if not isinstance(follower, Follower) or follower.leader_id != node_id:
         return

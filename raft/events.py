@@ -27,14 +27,16 @@ MAX_BATCH_SIZE_BYTES = 8 * 1024 * 1024
 
 
 class Now(NamedTuple):
-    """One instant on both clocks: timers use the monotonic clock, and records and reports the wall clock."""
+    """The current time on two clocks: `ms` is monotonic, for timers, and `wall_ms` is the wall clock, for
+    timestamps.
+    """
 
     ms: float
     wall_ms: int
 
 
 class QuorumConfig(msgspec.Struct, frozen=True):
-    """A member's settings. The times are `controller.quorum.*`, with Kafka's defaults."""
+    """A quorum member's settings. The timeouts are Kafka's `controller.quorum.*` settings, with Kafka's defaults."""
 
     node_id: int
     directory_id: Uuid
@@ -57,9 +59,14 @@ class QuorumConfig(msgspec.Struct, frozen=True):
     retry_backoff_ms: int = 20
     auto_join: bool = False
     lost_end: OffsetAndEpoch | None = None
-    """Where the log ended before it lost records to damage, or UNKNOWN_END."""
+    """Where the log ended before it lost records to damage: None if it lost none, UNKNOWN_END if the old end is
+    unknown.
+    """
     stored_committed_offset: int = 0
-    """A lower bound of the committed offset, from an earlier run. It only forbids truncations."""
+    """A lower bound of the committed offset, stored by an earlier run.
+
+    The log is not truncated below it, but it does not count as a high watermark.
+    """
     may_create_cluster: bool = True  # if not, an empty log starts no election before `NewClusterAllowed`
 
     @property
@@ -77,16 +84,18 @@ class QuorumConfig(msgspec.Struct, frozen=True):
 
 
 class TimePassed(msgspec.Struct, frozen=True):
-    """The deadline was reached, or there is another reason to check the timers."""
+    """Event: the state machine's deadline was reached, or there is another reason to check the timers."""
 
 
 class NewClusterAllowed(msgspec.Struct, frozen=True):
-    """From now on this member may start an election although its log is empty."""
+    """Event: from now on, this member may start an election even if its log is empty."""
 
 
 class RequestArrived(msgspec.Struct, frozen=True):
-    """A peer or a client has sent a request. Exactly one `SendResponse` or `SendRecords` with this id follows, now or
-    later."""
+    """Event: a peer or a client has sent a request.
+
+    Exactly one `SendResponse` or `SendRecords` effect with this id follows, now or later.
+    """
 
     request_id: int
     message: Message
@@ -105,7 +114,10 @@ class ResponseArrived(msgspec.Struct, frozen=True):
 
 
 class BatchAppended(msgspec.Struct, frozen=True):
-    """The local state machine wants this batch in the log. Its offsets and epoch are those of the leader's log end."""
+    """Event: the controller on this leader appends a batch.
+
+    The batch must start at the log end offset and carry the current epoch.
+    """
 
     batch: bytes
     base_offset: int
@@ -113,27 +125,35 @@ class BatchAppended(msgspec.Struct, frozen=True):
 
 
 class LogSynced(msgspec.Struct, frozen=True):
-    """Everything below `end_offset`, the log end when the sync began, is durable. `truncations` shows whether the log
-    was truncated since."""
+    """Event: a sync has finished, so everything below `end_offset` is durable.
+
+    `truncations` is the truncation count when the sync began, which shows whether the log was truncated since.
+    """
 
     end_offset: int
     truncations: int
 
 
 class SnapshotCreated(msgspec.Struct, frozen=True):
-    """The local state machine has frozen a snapshot of committed records."""
+    """Event: this node has written a snapshot of committed records, and the snapshot is durable."""
 
     snapshot_id: OffsetAndEpoch
 
 
 class IdleEndReleased(msgspec.Struct, frozen=True):
-    """The records from `offset` on change nothing, and the disk no longer counts them as committed."""
+    """Event: the records from `offset` on may now be truncated.
+
+    They change no metadata, and the stored committed offset no longer covers them.
+    """
 
     offset: int
 
 
 class SnapshotInstalled(msgspec.Struct, frozen=True):
-    """The snapshot fetched from the leader is durable and visible. The fields come from its control records."""
+    """Event: the snapshot fetched from the leader is durable and visible.
+
+    `kraft_version` and `voters` come from its control records.
+    """
 
     snapshot_id: OffsetAndEpoch
     kraft_version: int
@@ -141,7 +161,7 @@ class SnapshotInstalled(msgspec.Struct, frozen=True):
 
 
 class LogCleaned(msgspec.Struct, frozen=True):
-    """Retention has chosen this snapshot: everything before it can be deleted."""
+    """Event: retention allows the deletion of everything before this snapshot."""
 
     snapshot_id: OffsetAndEpoch
 
@@ -151,7 +171,10 @@ class ResignRequested(msgspec.Struct, frozen=True):
 
 
 class KRaftVersionRequested(msgspec.Struct, frozen=True):
-    """The controller finalizes kraft.version. The result is the state machine's `upgrade_error`, None on success."""
+    """Event: the controller asks to finalize kraft.version.
+
+    The result is left in `Quorum.upgrade_error`, which is None on success.
+    """
 
     epoch: int
     kraft_version: int
@@ -159,13 +182,16 @@ class KRaftVersionRequested(msgspec.Struct, frozen=True):
 
 
 class BootstrapServersChanged(msgspec.Struct, frozen=True):
-    """These addresses replace `controller.quorum.bootstrap.servers`."""
+    """Event: `servers` replaces the addresses from `controller.quorum.bootstrap.servers`."""
 
     servers: tuple[Address, ...]
 
 
 class VotersLost(msgspec.Struct, frozen=True):
-    """The disks of these voters are permanently lost. The sender guarantees this: Raft cannot verify it."""
+    """Event: the disks of these voters are permanently lost.
+
+    The caller must guarantee this, because Raft cannot verify it.
+    """
 
     keys: frozenset[ReplicaKey]
 
@@ -197,7 +223,7 @@ Event: TypeAlias = (
 
 
 class PersistElection(msgspec.Struct, frozen=True):
-    """Write quorum-state and wait until it is durable."""
+    """Effect: write the quorum-state file, and wait until it is durable."""
 
     state: ElectionState
     kraft_version: int
@@ -218,14 +244,20 @@ class AppendAsFollower(msgspec.Struct, frozen=True):
 
 
 class SyncLog(msgspec.Struct, frozen=True):
-    """Make the log durable up to its end. `LogSynced` reports completion, and one sync may cover many of these."""
+    """Effect: sync the log up to its end.
+
+    A `LogSynced` event reports completion, and one sync may serve many `SyncLog` effects.
+    """
 
     end_offset: int
 
 
 class ReleaseIdleEnd(msgspec.Struct, frozen=True):
-    """The leader lacks the records from `offset` on, some of which an earlier run knew to be committed. Ends with
-    IdleEndReleased if they change nothing, and otherwise stops the member."""
+    """Effect: check whether the records from `offset` on, which the leader lacks, can be truncated safely.
+
+    An earlier run knew some of them to be committed. If they change no metadata, an `IdleEndReleased` event follows.
+    Otherwise the member stops.
+    """
 
     offset: int
     leader_id: int | None
@@ -236,14 +268,20 @@ class TruncateLog(msgspec.Struct, frozen=True):
 
 
 class AdvanceHighWatermark(msgspec.Struct, frozen=True):
-    """Everything below `offset` is committed. The offset never decreases."""
+    """Effect: advance the high watermark, because everything below `offset` is committed.
+
+    The offset never decreases.
+    """
 
     offset: int
 
 
 class ChangeLeader(msgspec.Struct, frozen=True):
-    """A leader change for the listeners. `start_offset` is set if this node is the leader. A listener is then notified
-    only after it has read past that offset, and so past all records of earlier epochs."""
+    """Effect: notify the listeners of a new leader or epoch.
+
+    `start_offset`, the epoch's first offset, is set only if this node is the leader. Each listener is then notified
+    only after it has read past that offset, and so past all records of earlier epochs.
+    """
 
     leader_id: int | None
     epoch: int
@@ -262,7 +300,9 @@ class SendResponse(msgspec.Struct, frozen=True):
 
 
 class SendRecords(msgspec.Struct, frozen=True):
-    """Respond to a Fetch with the records below `end_offset`, which the driver reads from the log."""
+    """Effect: respond to a Fetch with the records from `start_offset` up to `end_offset`, which the driver reads from
+    the log.
+    """
 
     request_id: int
     message: Message
@@ -273,7 +313,9 @@ class SendRecords(msgspec.Struct, frozen=True):
 
 
 class SendSnapshot(msgspec.Struct, frozen=True):
-    """Respond to a FetchSnapshot with a slice of the snapshot, SNAPSHOT_NOT_FOUND or POSITION_OUT_OF_RANGE."""
+    """Effect: respond to a FetchSnapshot with a slice of the snapshot, or with SNAPSHOT_NOT_FOUND or
+    POSITION_OUT_OF_RANGE.
+    """
 
     request_id: int
     message: Message
@@ -283,7 +325,7 @@ class SendSnapshot(msgspec.Struct, frozen=True):
 
 
 class BeginSnapshot(msgspec.Struct, frozen=True):
-    """Start writing the snapshot that the leader names, and abandon any unfinished one."""
+    """Effect: start writing a snapshot that is fetched from the leader, and discard any unfinished snapshot."""
 
     snapshot_id: OffsetAndEpoch
 
@@ -293,24 +335,27 @@ class AppendSnapshot(msgspec.Struct, frozen=True):
 
 
 class InstallSnapshot(msgspec.Struct, frozen=True):
-    """Freeze the fetched snapshot, truncate the whole log, and restart it at the snapshot's end. `SnapshotInstalled`
-    follows."""
+    """Effect: make the fetched snapshot durable, and replace the log with an empty log that starts at the snapshot's
+    end.
+
+    A `SnapshotInstalled` event follows.
+    """
 
     snapshot_id: OffsetAndEpoch
 
 
 class AbandonSnapshot(msgspec.Struct, frozen=True):
-    """Discard the partly fetched snapshot."""
+    """Effect: discard the partly fetched snapshot."""
 
 
 class DeleteBefore(msgspec.Struct, frozen=True):
-    """Delete segments and snapshots before this one."""
+    """Effect: delete the segments and snapshots before this snapshot."""
 
     snapshot_id: OffsetAndEpoch
 
 
 class CompleteShutdown(msgspec.Struct, frozen=True):
-    """The graceful shutdown is over. `timed_out` means that no other voter took over in time."""
+    """Effect: report that the graceful shutdown is over. `timed_out` means that no other voter took over in time."""
 
     timed_out: bool
 
@@ -343,7 +388,10 @@ class QuorumInvariantError(Exception):
 
 
 class DuplicateNodeIdError(Exception):
-    """Another process with this node's id leads the quorum, or has replaced it. The message is for the operator."""
+    """Raised when another process with this node's id leads the quorum or has replaced this node.
+
+    The message is written for the operator.
+    """
 
 
 class ReplacedNodeError(DuplicateNodeIdError):

@@ -13,7 +13,7 @@ from raft.voters import NO_ENDPOINTS, Endpoints, ReplicaKey
 
 @dataclass(slots=True)
 class Unattached:
-    """Knows the epoch and perhaps the leader's id, but not the leader's address."""
+    """The state of a member that knows the epoch, and perhaps the leader's id, but not the leader's address."""
 
     epoch: int
     election_at_ms: float

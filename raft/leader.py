@@ -22,13 +22,15 @@ OBSERVER_SESSION_TIMEOUT_MS = 300_000
 CAUGHT_UP_TIMEOUT_MS = 3_600_000
 NEVER = float("-inf")
 TRACKED_DIRECTORIES_MAX = 1000
-"""The number of replicas whose directory ids are tracked to detect duplicate node ids."""
+"""The maximum number of replicas whose directory ids are tracked to detect duplicate node ids."""
 
 
 @dataclass(slots=True)
 class ReplicaProgress:
-    """The progress of one replica. `end_offset` is None until it has fetched in this epoch. DescribeQuorum shows the
-    two timestamps."""
+    """The leader's record of how far one replica has fetched.
+
+    `end_offset` is None until the replica has fetched in this epoch. DescribeQuorum shows the two timestamps.
+    """
 
     key: ReplicaKey
     listeners: Endpoints = NO_ENDPOINTS
@@ -53,7 +55,11 @@ class ReplicaProgress:
 
 @dataclass(slots=True)
 class PendingAddVoter:
-    """Waits for the new voter's ApiVersions (`last_offset` is None), then for its VotersRecord to commit."""
+    """An AddRaftVoter request in progress.
+
+    It first waits for the new voter's ApiVersions response (`last_offset` is None), and then for the VotersRecord to be
+    committed.
+    """
 
     request_id: int
     voter: ReplicaKey
@@ -90,7 +96,7 @@ class Leader:
     voted_key: None = field(default=None, init=False)
     _fetched_voters: set[int] = field(default_factory=set)
     _directories: dict[int, tuple[Uuid | None, Uuid | None]] = field(default_factory=dict)
-    """For each node id, the directory of its last fetch, and the different one before that."""
+    """The last two distinct directory ids with which each node id has fetched, the newer one first."""
 
     @property
     def leader_id(self) -> int:
@@ -110,8 +116,10 @@ class Leader:
 
     @property
     def majority_heard_ms(self) -> float:
-        """When a majority last fetched, or elected this leader. Infinity for a sole voter, which is a majority by
-        itself."""
+        """The time at which a majority last fetched from this leader, or elected it.
+
+        Infinity for a sole voter, which is a majority by itself.
+        """
         return self.check_quorum_deadline_ms - self.check_quorum_timeout_ms
 
     # ---- replicas
@@ -156,8 +164,11 @@ class Leader:
         return [self.observers[key] for key in sorted(self.observers, key=lambda key: (key.id, key.wire_directory_id))]
 
     def duplicate_directories(self, key: ReplicaKey) -> tuple[Uuid | None, Uuid | None] | None:
-        """Returns the directory ids of two processes that fetch alternately with the same node id. Returns None for a
-        node with a new disk, whose directory id changes only once."""
+        """Records a fetching replica's directory id, and detects two processes that share one node id.
+
+        Returns both directory ids if they alternate in the node's fetches, and otherwise None. A node with a new disk
+        is not reported, because its directory id changes only once.
+        """
         latest, before = self._directories.get(key.id, (None, None))
         if key.directory_id == latest or len(self._directories) > TRACKED_DIRECTORIES_MAX:
             return None
@@ -229,7 +240,7 @@ class Leader:
 
     @property
     def check_quorum_deadline_ms(self) -> float:
-        """When the leader resigns if no majority fetches before. A sole voter is always a majority."""
+        """The time at which the leader resigns unless a majority fetches first. Infinity for a sole voter."""
         return float("inf") if len(self.voters) == 1 and self.leader_id in self.voters else self.check_quorum_at_ms
 
     def on_voter_heard(self, key: ReplicaKey, now: Now) -> None:
@@ -246,7 +257,10 @@ class Leader:
 
 @dataclass(slots=True)
 class Resigned:
-    """The former leader of this epoch. It sends EndQuorumEpoch until each voter has acknowledged it."""
+    """The state of a leader that has stepped down in this epoch.
+
+    It sends EndQuorumEpoch until each voter has acknowledged it.
+    """
 
     epoch: int
     leader_id: int

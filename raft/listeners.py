@@ -80,7 +80,10 @@ def committed_batch(batch: RecordBatch, records: Sequence[VersionedRecord] | Non
 
 
 class Listener(Protocol):
-    """A state machine. Its methods are called on the event loop and must return quickly; it queues slow work."""
+    """A consumer of the committed metadata log.
+
+    Its methods are called on the event loop, so they must return quickly and queue any slow work.
+    """
 
     def on_commit(self, batch: CommittedBatch) -> None: ...
 
@@ -92,7 +95,7 @@ class Listener(Protocol):
 
 
 class CommittedLog(Protocol):
-    """The log as a `ListenerContext` reads it. The driver implements it."""
+    """The view of the committed log that a `ListenerContext` reads from. `RaftDriver` implements it."""
 
     @property
     def committed_offset(self) -> int: ...
@@ -206,8 +209,11 @@ class ListenerContext:
             self._listener.on_leader_change(leader.leader_id, leader.epoch)
 
     async def _load_snapshot(self) -> bool:
-        """Loads the latest snapshot if the listener is new, or if its next offset is no longer in the log. Returns
-        False if it needs no snapshot."""
+        """Positions a listener that is new, or whose next offset has been deleted, by loading the latest snapshot if
+        there is one.
+
+        Returns False if the listener can simply continue in the log.
+        """
         if self.next_offset >= max(0, self._source.log_start_offset):
             return False
         snapshot_id = self._source.latest_snapshot_id
@@ -240,7 +246,10 @@ class ListenerContext:
         self._listener.on_commit(batch)
 
     def _intact(self, records: Buffer) -> Iterator[RecordBatch]:
-        """Yields the batches. Raises DecodeError at a corrupt one, because committed records must never be skipped."""
+        """Yields the batches in `records`, checking each CRC.
+
+        Raises DecodeError at a corrupt batch, because committed records must never be skipped.
+        """
         for batch in iter_batches(memoryview(records), partial_tail=True):
             if not batch.is_valid_crc():
                 raise DecodeError(f"the committed batch at offset {batch.base_offset} is damaged")

@@ -39,7 +39,10 @@ def load_membership(log: ReplicatedLog, outline: LogOutline, static_voters: Vote
 
 
 def load_first_checksums(log: ReplicatedLog, outline: LogOutline) -> None:
-    """Adds them to the outline. An epoch whose beginning is deleted or damaged gets none, and is not compared."""
+    """Reads the CRC of each recent epoch's first batch into `outline.first_checksums`.
+
+    An epoch whose first batch is deleted or damaged gets no checksum, and is not compared with other members.
+    """
     for epoch, start_offset in outline.epochs[-FIRST_CHECKSUMS_MAX:]:
         with suppress(ApiError, DecodeError):
             content = log.read(start_offset, 1, outline.end_offset).read()

@@ -4,7 +4,7 @@ The state machine never touches the log. It keeps a `LogOutline` (offsets, epoch
 emits effects, so it always knows the state of the log after the pending effects. After appends, the driver asserts that
 the two agree. Counterparts in Kafka: RaftLog, LeaderEpochFileCache, ValidOffsetAndEpoch.
 
-    start_offset <= end_offset; epochs ascend strictly, their start offsets ascend; if start_offset > 0, a snapshot
+    Invariants: start_offset <= end_offset; epochs and their start offsets ascend; if start_offset > 0, a snapshot
     covers it.
 """
 
@@ -31,8 +31,10 @@ class ValidationKind(Enum):
 
 
 class Validation(NamedTuple):
-    """How a follower's position relates to this log: it is valid, it has diverged, or it needs a snapshot. `at` is the
-    point of divergence, or the snapshot."""
+    """The result of comparing a follower's log end with this log: it is valid, has diverged, or needs a snapshot.
+
+    `at` is the point of divergence, or the id of the snapshot.
+    """
 
     kind: ValidationKind
     at: OffsetAndEpoch
@@ -48,15 +50,21 @@ FIRST_CHECKSUMS_MAX = 64
 
 @dataclass(slots=True)
 class LogOutline:
-    """The shape of the log. `epochs` are the leader epochs with the offset of their first record."""
+    """A summary of the log without its records: start and end offsets, leader epochs and snapshot ids.
+
+    `epochs` has each leader epoch with the offset of its first record.
+    """
 
     start_offset: int = 0
     end_offset: int = 0
     epochs: list[EpochStart] = field(default_factory=list)
     snapshots: list[OffsetAndEpoch] = field(default_factory=list)
     first_checksums: dict[int, int] = field(default_factory=dict, compare=False)
-    """The CRC of the batch that began each recent epoch. It covers the leader and the time, so it tells apart two
-    elections that got the same epoch because most voters went back to old disks."""
+    """The CRC of the first batch of each recent epoch, by epoch.
+
+    The CRC covers the leader's id and a timestamp, so it distinguishes two elections that got the same epoch because
+    most voters were restored from old disks.
+    """
 
     @property
     def latest_snapshot(self) -> OffsetAndEpoch | None:
@@ -114,7 +122,7 @@ class LogOutline:
         return found
 
     def validate(self, offset: int, epoch: int, first_checksum: int | None = None) -> Validation:
-        """Whether a replica whose log ends at `offset`, last record in `epoch`, has a prefix of this log."""
+        """Checks whether a replica's log, which ends at `offset` with a record of `epoch`, is a prefix of this log."""
         if self.start_offset == 0 and offset == 0:
             return Validation(ValidationKind.VALID, OffsetAndEpoch(0, 0))
         earliest = self.earliest_snapshot
@@ -156,7 +164,7 @@ class LogOutline:
         self.forget_snapshots_before(snapshot_id)
 
     def add_snapshot(self, snapshot_id: OffsetAndEpoch) -> None:
-        """Adds a snapshot, unless the log has moved on past it while it was written."""
+        """Adds a snapshot, unless the log start offset passed it while it was being written."""
         if snapshot_id not in self.snapshots and snapshot_id.offset >= self.start_offset:
             insort(self.snapshots, snapshot_id)
 
@@ -177,9 +185,11 @@ class LogOutline:
 
 
 class LogRange(Protocol):
-    """Bytes of the log that start at a batch boundary, and may end within a batch. `read_nowait` returns None if it
-    would block on the disk. `read` may block, and may run in another thread. It raises ApiError if the log is
-    damaged."""
+    """A range of the log's bytes that starts at a batch boundary, and may end within a batch.
+
+    `read_nowait` returns None if it would block on the disk. `read` may block, and may run in another thread. It raises
+    ApiError if the log is damaged.
+    """
 
     @property
     def base_offset(self) -> int:
@@ -192,8 +202,11 @@ class LogRange(Protocol):
 
 
 class RawSnapshotWriter(Protocol):
-    """A snapshot that is being written under a temporary name. `freeze` makes it durable, and then visible; `close`
-    discards it if it was not frozen. Both may block on the disk and may run in another thread."""
+    """A snapshot file that is being written under a temporary name.
+
+    `freeze` makes the file durable and then visible; `close` discards the file if it was not frozen. Both may block on
+    the disk and may run in another thread.
+    """
 
     @property
     def snapshot_id(self) -> OffsetAndEpoch: ...
@@ -205,7 +218,7 @@ class RawSnapshotWriter(Protocol):
 
 
 class RawSnapshotReader(Protocol):
-    """A frozen snapshot. `read` may wait for the disk and may run in another thread."""
+    """Reads the bytes of a complete snapshot file. `read` may wait for the disk and may run in another thread."""
 
     @property
     def snapshot_id(self) -> OffsetAndEpoch: ...
@@ -219,9 +232,12 @@ class NoSpaceError(Exception):
 
 
 class ReplicatedLog(Protocol):
-    """The metadata log. It has one owner, the driver. Other threads may use only what its methods return: jobs, ranges
-    of the log, and snapshot files. A write that fails raises StorageError, and the log is not used again after that;
-    appends may also raise NoRoom."""
+    """The metadata log on disk, as the Raft driver uses it.
+
+    The driver is the only owner. Other threads may use only what the methods return: jobs, ranges of the log, and
+    snapshot files. A write that fails raises StorageError, and the log is not used again after that. Appends may also
+    raise NoSpaceError, which can be retried.
+    """
 
     def outline(self) -> LogOutline:
         """Returns a new outline of the log on disk."""
@@ -246,7 +262,7 @@ class ReplicatedLog(Protocol):
         ...
 
     def append_as_follower(self, batches: Sequence[Buffer], epoch: int) -> None:
-        """Appends a leader's batches, none of them of a later epoch."""
+        """Appends batches fetched from the leader. No batch may have an epoch later than `epoch`."""
         ...
 
     def read(self, start_offset: int, max_bytes: int, end_offset: int) -> LogRange:
@@ -259,53 +275,71 @@ class ReplicatedLog(Protocol):
     def truncate_to_snapshot(self, snapshot_id: OffsetAndEpoch) -> None: ...
 
     def begin_sync(self) -> Callable[[], None]:
-        """Returns a job, for any thread, that syncs everything appended before this call. Only one such job runs at a
-        time."""
+        """Returns a function that syncs everything appended before this call.
+
+        The function may run in any thread, but only one may run at a time.
+        """
         ...
 
     def end_sync(self) -> None:
-        """Records that the job has succeeded."""
+        """Records that the sync returned by `begin_sync` has succeeded."""
         ...
 
     def sync_files(self) -> Callable[[], None]:
-        """Returns a job, for any thread, that makes the log durable as it is. It may run beside the syncs above."""
+        """Returns a function that makes the log's current content durable.
+
+        The function may run in any thread, even during a sync from `begin_sync`.
+        """
         ...
 
     def advance_high_watermark(self, offset: int) -> None: ...
 
     def store_committed_offset(self, offset: int) -> None:
-        """Notes for later runs that the records below the offset are committed and synced. This does not sync."""
+        """Stores, for later runs, that the records below `offset` are committed and synced.
+
+        The stored value itself is not synced.
+        """
         ...
 
     def take_committed_sync(self) -> Callable[[], None] | None:
-        """Returns a job, for any thread, that syncs the stored committed offset, if that has passed a change."""
+        """Returns a function that syncs the stored committed offset, and may run in any thread.
+
+        Returns None unless that offset has passed a record that changes metadata.
+        """
         ...
 
     def release_idle_end(self, offset: int) -> bool:
-        """Returns whether the records from the offset on are all readable, and change nothing. If so, neither the
-        stored committed offset nor a snapshot covers them any longer. This waits for the disk."""
+        """Permits truncation to `offset` if all records from there on are readable and change no metadata.
+
+        Returns whether they are. In that case, neither the stored committed offset nor a snapshot covers them any
+        longer. This waits for the disk.
+        """
         ...
 
     def create_snapshot(self, snapshot_id: OffsetAndEpoch) -> RawSnapshotWriter: ...
 
     def add_snapshot(self, snapshot_id: OffsetAndEpoch) -> None:
-        """Records that a snapshot was frozen."""
+        """Registers a snapshot whose file is complete and durable."""
         ...
 
     def open_snapshot(self, snapshot_id: OffsetAndEpoch) -> RawSnapshotReader | None: ...
 
     def snapshot_to_keep(self, now_ms: int) -> OffsetAndEpoch | None:
-        """Returns the oldest snapshot to keep, by retention; None if nothing before it has to be deleted."""
+        """Returns the oldest snapshot that retention keeps, or None if there is nothing to delete."""
         ...
 
     def delete_before(self, snapshot_id: OffsetAndEpoch) -> None:
-        """Removes the segments and snapshots that are entirely before this snapshot from the log, but not yet from
-        disk."""
+        """Drops the segments and snapshots that lie entirely before this snapshot.
+
+        Their files stay on disk until `take_deletions`.
+        """
         ...
 
     def take_deletions(self, now_ms: int) -> Callable[[], None] | None:
-        """Returns a job, for any thread, that deletes the files that are no longer part of the log, once no read can
-        still be using them."""
+        """Returns a function that deletes the files which have left the log and which no read can still be using.
+
+        The function may run in any thread.
+        """
         ...
 
     def close(self) -> None:

@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 EPOCH_LEAP: Final = 1000
-"""The last voter raises its epoch by this much, to get above any epoch that the lost voters reached without it."""
+"""How far the last surviving voter raises its epoch, to get above any epoch that the lost voters reached without it."""
 
 
 # ---- DescribeQuorum
@@ -122,7 +122,7 @@ def _check_change(quorum: Quorum, request: AddRaftVoterRequest | RemoveRaftVoter
 
 
 def _blocker(quorum: Quorum, leader: Leader) -> str | None:
-    """Returns why no change of voters can start now; None if one can."""
+    """Returns the reason why the voter set cannot be changed now, or None if it can."""
     if leader.pending_add is not None or leader.pending_remove is not None:
         return "the leader is still busy with an earlier change of the voters"
     if leader.high_watermark is None:
@@ -222,7 +222,7 @@ def _finish_add(quorum: Quorum, leader: Leader, error: ErrorCode, message: str |
 
 
 def on_request_failed(quorum: Quorum, event: ResponseArrived) -> None:
-    """Aborts adding a voter that did not respond."""
+    """Fails a pending AddRaftVoter request if the new voter could not be reached."""
     leader = quorum.state
     if isinstance(leader, Leader) and leader.pending_add is not None:
         pending = leader.pending_add
@@ -295,7 +295,10 @@ def on_high_watermark(quorum: Quorum, leader: Leader) -> None:
 
 
 def expire_pending(quorum: Quorum, leader: Leader) -> float:
-    """Times out pending changes, although their records may still be committed. Returns when to check again."""
+    """Fails pending voter changes that have timed out, although their records may still be committed later.
+
+    Returns when to check again.
+    """
     now_ms = quorum.now.ms
     if leader.pending_add is not None and now_ms >= leader.pending_add.expires_at_ms:
         _finish_add(quorum, leader, ErrorCode.REQUEST_TIMED_OUT)
@@ -368,8 +371,10 @@ def _voter_of(request: UpdateRaftVoterRequest) -> VoterNode:
 
 
 def maybe_update_voter(quorum: Quorum, follower: Follower) -> float | None:
-    """Reports changed endpoints or versions to the leader. Returns None if there was nothing to send, so that a fetch
-    can be sent instead."""
+    """Sends UpdateRaftVoter to the leader if this voter's endpoints or supported versions have changed.
+
+    Returns when to poll again, or None if nothing was sent, so that the caller can fetch instead.
+    """
     if quorum.now.ms < follower.update_voter_at_ms:
         return None
     if quorum.membership.is_reconfiguration_supported:
@@ -386,8 +391,11 @@ def maybe_update_voter(quorum: Quorum, follower: Follower) -> float | None:
 
 
 def maybe_join(quorum: Quorum, follower: Follower) -> float | None:
-    """With `controller.quorum.auto.join.enable`, asks to become a voter. If a voter has this node's id and another
-    directory id, it first asks to remove that voter, unless that voter has replaced this node."""
+    """Asks the leader to make this node a voter, if `controller.quorum.auto.join.enable` is set.
+
+    If a voter has this node's id but another directory id, this node first asks to remove that voter. A node that was
+    itself replaced by that voter asks for nothing.
+    """
     config = quorum.config
     is_due = (
         config.auto_join
@@ -410,13 +418,16 @@ def maybe_join(quorum: Quorum, follower: Follower) -> float | None:
 
 
 def _find_replacement(quorum: Quorum) -> VoterNode | None:
-    """Returns the voter that got this node's id after this node's own vote was removed."""
+    """Returns the voter that took over this node's id after this node was removed from the voter set, or None."""
     voters = quorum.membership.voters
     return voters.get(quorum.config.node_id) if quorum.config.replica_key in voters.removed else None
 
 
 def check_not_replaced(quorum: Quorum) -> None:
-    """Stops a former voter that has been replaced. Its log must be up to date, since a replacement can be undone."""
+    """Raises ReplacedNodeError if another voter has taken over this node's id.
+
+    Call this only when the log is up to date, since a replacement can be undone.
+    """
     replacement = _find_replacement(quorum)
     if replacement is not None:
         node = quorum.membership.voters.node(replacement.key.id, quorum.config.listener_name)
@@ -477,9 +488,11 @@ def _on_join_response(code: int, expected: tuple[ErrorCode, ...]) -> bool:
 
 
 def on_voters_lost(quorum: Quorum, event: VotersLost) -> None:
-    """Makes this node the only voter if all others are lost, since no election could succeed otherwise. Records that
-    only the lost voters had are gone. Kafka has no such operation, so each record here removes one voter, as Kafka's
-    own do."""
+    """Makes this node the only voter if all other voters are lost, since no election could succeed otherwise.
+
+    Records that only the lost voters had are gone. Kafka has no such operation. To keep the log like Kafka's, each
+    VotersRecord removes just one voter.
+    """
     voters = quorum.membership.voters
     others = [key for key in voters.keys if key.id != quorum.config.node_id]
     is_busy = quorum.is_leader or quorum.installing or quorum.is_shutting_down
@@ -503,7 +516,10 @@ def on_voters_lost(quorum: Quorum, event: VotersLost) -> None:
 
 
 def on_kraft_version_requested(quorum: Quorum, event: KRaftVersionRequested) -> ErrorCode | None:
-    """Finalizes kraft.version 1. Returns None on success, or if it already was."""
+    """Upgrades kraft.version to 1.
+
+    Returns None on success or if the level is already as requested, and otherwise the error.
+    """
     leader = quorum.state
     level = quorum.membership.kraft_version
     if not isinstance(leader, Leader) or leader.epoch != event.epoch:

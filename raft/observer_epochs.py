@@ -1,11 +1,12 @@
-"""Lets an observer reach a quorum whose epoch has gone back, because most voters have returned to old disks.
+"""Lets an observer rejoin a quorum whose epoch has decreased because most voters were restored from old disks.
 
-A leader refuses a fetch from a later epoch. A voter then starts an election, but an observer would wait silently until
-the quorum happens to pass its epoch. So it names that epoch, and the leader moves to it, which Raft always allows. The
-next leader compares the two logs as usual (`committed_records.py`). In one history this ends only a leadership that has
-already been lost, since an observer learns its epochs from voters.
+A leader rejects a fetch from a later epoch. A voter then starts an election, but an observer would wait silently until
+the quorum happens to pass its epoch. So the observer sends its epoch in a tagged field, and the leader moves to that
+epoch, which Raft always allows. The next leader compares the two logs as usual (`committed_records.py`). If no disk was
+restored, this ends only a leadership that has already been lost, since an observer learns its epochs from voters.
 
-An observer of Apache Kafka or of an earlier release names no epoch, because it would adopt the other history.
+Observers that run Apache Kafka or an earlier release do not send the field. That is safer, because they would adopt the
+diverged log.
 """
 
 from __future__ import annotations
@@ -30,7 +31,10 @@ def add_observer_epoch(quorum: Quorum, request: FetchRequest) -> None:
 
 
 def catch_up_with_observer(quorum: Quorum, request: FetchRequest) -> None:
-    """The request must be from this cluster."""
+    """Makes the leader step down and adopt an observer's epoch, if the observer's fetch reports a later one.
+
+    The caller must have checked the request's cluster id.
+    """
     epoch = int.from_bytes(read_tag(request, Tag.OBSERVER_EPOCH) or b"")
     if quorum.is_leader and quorum.epoch < epoch <= EPOCH_MAX:
         logger.warning("a node without a vote has already seen epoch %d, so epoch %d ends", epoch, quorum.epoch)

@@ -1,8 +1,9 @@
-"""Stops a node that takes itself for the only voter, because its disk is from before the quorum grew.
+"""Stops a node that believes it is the only voter, because its disk was restored from before the quorum grew.
 
-Such a node needs no vote, and may know no other address. So the others add their committed voters to each request, with
-the offset at which those are in force. Two logs of one history agree on that, which leaves no room for a false alarm:
-a removed voter names an earlier offset, and an unfinished addition is not committed. Apache Kafka has no counterpart.
+A sole voter needs no votes, and may know no other node's address. So the other voters add their committed voter set to
+each request, with an offset at which that set is in force. Logs that have not diverged agree on this, so there are no
+false alarms: a removed voter sends an earlier offset, and an unfinished addition is not committed. Apache Kafka has no
+counterpart.
 """
 
 from __future__ import annotations
@@ -26,7 +27,10 @@ class CommittedVoters(NamedTuple):
 
 
 class OutdatedVoterError(QuorumInvariantError):
-    """The node must not start again by itself, since it would serve clients until the next request of another voter."""
+    """Raised on a sole voter that learns that the cluster's real quorum has other voters.
+
+    The node must not restart automatically, since it would serve clients until the next request from another voter.
+    """
 
 
 def add_committed_voters(quorum: Quorum, request: Message) -> None:
@@ -37,7 +41,10 @@ def add_committed_voters(quorum: Quorum, request: Message) -> None:
 
 
 def check_committed_voters(quorum: Quorum, request: Message) -> None:
-    """Raises OutdatedVoterError. The request must be from this cluster, and this node the only voter."""
+    """Raises OutdatedVoterError if a request shows that the quorum has grown without this node's knowledge.
+
+    The request must be from this cluster, and this node must be the only voter in its own log.
+    """
     if not quorum.is_leader:
         return  # A follower that copies the log from its start passes through the first voter set.
     try:
@@ -52,7 +59,9 @@ def check_committed_voters(quorum: Quorum, request: Message) -> None:
 
 
 def has_grown(own: ReplicaKey, voters: VoterSet, since_offset: int, theirs: CommittedVoters) -> bool:
-    """Whether the quorum had further voters beside this very disk, after it became the only one at `since_offset`."""
+    """Whether a peer's committed voters show that the quorum grew after `own` became the only voter at
+    `since_offset`.
+    """
     if any(key in voters.removed for key in theirs.keys):
         return False  # Voters that were declared lost may have continued by themselves.
     return own in theirs.keys and len(set(theirs.keys)) > 1 and theirs.offset > since_offset

@@ -102,8 +102,10 @@ def _number_servers(servers: Sequence[Address]) -> list[Node]:
 
 
 class Quorum:
-    """One quorum member. `membership` and `outline` describe the log at startup, and this object takes ownership of
-    them."""
+    """The Raft state machine of one quorum member.
+
+    `membership` and `outline` describe the log at startup, and this object takes ownership of them.
+    """
 
     def __init__(
         self,
@@ -186,16 +188,21 @@ class Quorum:
 
     @property
     def may_start_election(self) -> bool:
-        """Whether this node may start an election. A voter may, and so may a node whose removal is not known to be
-        committed: if only it has the record of its removal, no other log is complete enough to win. Kafka does not
-        allow this, and such a quorum never elects a leader again."""
+        """Whether this node may start an election.
+
+        A voter may, and so may a node whose removal is not known to be committed: if that node alone has the record of
+        its removal, no other log is complete enough to win. Kafka does not allow this, and its quorum then never elects
+        a leader again.
+        """
         if self.lost_end is not None or (not self._may_create_cluster and self.outline.end_offset == 0):
             return False
         return self.membership.was_voter_since(self.committed_offset, self.config.replica_key)
 
     @property
     def must_sync_before_fetch(self) -> bool:
-        """Whether a leader may count our fetch offset towards its high watermark, now or soon."""
+        """Whether the log must be synced before each fetch, because a leader may count this node's fetch offset towards
+        the high watermark.
+        """
         return self.config.can_become_voter or self.is_voter
 
     @property
@@ -210,7 +217,7 @@ class Quorum:
     # ---- lifecycle
 
     def start(self, now: Now) -> list[Effect]:
-        """Resumes from the state on disk."""
+        """Starts the state machine from the state on disk, and returns the first effects."""
         self.now = now
         self.state = self._initial_state(self._found)
         self._persist()
@@ -346,8 +353,10 @@ class Quorum:
             self.emit(PersistElection(election, version))
 
     def _drop_superseded_persist(self) -> None:
-        """Drops a PersistElection that the next one replaces, if nothing is sent in between. So a quorum of one, which
-        goes from candidate to leader in one step, writes the file once."""
+        """Drops a queued PersistElection effect that is about to be superseded, unless other I/O is queued after it.
+
+        As a result, a sole voter, which goes from candidate to leader in one step, writes the file only once.
+        """
         for index in range(len(self._effects) - 1, -1, -1):
             effect = self._effects[index]
             if isinstance(effect, PersistElection):
@@ -460,7 +469,7 @@ class Quorum:
             self.emit(AbandonSnapshot())
 
     def _election_timeout(self) -> float:
-        """Returns when to start an election. An observer never does."""
+        """Returns a randomized time at which to start an election, or infinity if this node may not start one."""
         return self._random_timeout() if self.may_start_election else INFINITY
 
     def _random_timeout(self) -> float:
@@ -502,7 +511,10 @@ class Quorum:
         return True
 
     def correct_leader_address(self, endpoints: Endpoints) -> None:
-        """Takes the address that the leader itself reports. The one from this node's log may be from before a move."""
+        """Replaces the leader's address with the address that the leader itself reports.
+
+        The address in this node's log may be from before the leader moved.
+        """
         state = self.state
         listener = self.config.listener_name
         known = state.leader_endpoints.address(listener)
@@ -536,7 +548,10 @@ class Quorum:
         self.connections.reset_all()
 
     def transition_to_follower(self, epoch: int, leader_id: int, endpoints: Endpoints) -> None:
-        """Follows a leader at known endpoints. Within an epoch, this is repeated only to add endpoints."""
+        """Becomes a follower of the leader at `endpoints`.
+
+        Within one epoch, this is called again only to add endpoints.
+        """
         old = self.state
         assert leader_id != self.config.node_id and len(endpoints) > 0, (leader_id, endpoints)
         assert epoch > old.epoch or old.leader_id in (None, leader_id), (old, epoch, leader_id)
@@ -578,7 +593,9 @@ class Quorum:
             self.connections.reset_all()
 
     def advance_nominee(self, nominee: Nominee) -> None:
-        """Moves to the next state if the vote just granted completes a majority."""
+        """Advances the election if a majority has granted its vote: a prospective node becomes a candidate, and a
+        candidate the leader.
+        """
         if isinstance(nominee, Candidate):
             self._maybe_become_leader(nominee)
         elif nominee.election.is_granted:
@@ -645,7 +662,10 @@ class Quorum:
     # ---- time
 
     def _poll(self) -> float:
-        """Runs the current state's due actions, and returns when to poll again; immediately after a transition."""
+        """Runs the current state's due actions, and returns when to poll again.
+
+        After a state transition, that is the current time.
+        """
         if self.installing:
             return INFINITY
         match self.state:

@@ -21,11 +21,17 @@ HIGHEST_SUPPORTED_VERSION = 1
 
 
 class QuorumStateError(Exception):
-    """The file is unusable. Starting without it could lead to voting twice in an epoch."""
+    """Raised when the quorum-state file is unusable.
+
+    Starting without the file could lead to voting twice in an epoch.
+    """
 
 
 class ElectionState(msgspec.Struct, frozen=True):
-    """The epoch, its leader and our vote. Only version 0 of the file has `voter_ids`."""
+    """The content of the quorum-state file: the epoch, its leader and this node's vote.
+
+    Only version 0 of the file has `voter_ids`.
+    """
 
     epoch: int
     leader_id: int | None = None
@@ -52,7 +58,10 @@ def encode(state: ElectionState, version: int) -> bytes:
 
 
 def decode(content: bytes) -> ElectionState:
-    """Parses the file's content. Raises QuorumStateError in the cases in which Kafka refuses to start."""
+    """Parses the content of a quorum-state file.
+
+    Raises QuorumStateError in the cases in which Kafka refuses to start.
+    """
     try:
         data, _ = decode_quorum_state(content)
     except DecodeError as error:
@@ -66,7 +75,7 @@ def decode(content: bytes) -> ElectionState:
 
 
 class Files(Protocol):
-    """The file operations that the store needs. `write_atomically` returns once the new content is durable."""
+    """The file operations that `QuorumStateFile` needs. `write_atomically` returns once the new content is durable."""
 
     def exists(self, path: str) -> bool: ...
     def read_bytes(self, path: str) -> bytes: ...
@@ -74,14 +83,17 @@ class Files(Protocol):
 
 
 class QuorumStateFile:
-    """The file itself. Both methods wait for the disk."""
+    """Reads and writes the quorum-state file. Both methods block on the disk."""
 
     def __init__(self, files: Files, path: str) -> None:
         self._files = files
         self._path = path
 
     def read(self) -> ElectionState | None:
-        """Reads the file. Returns None if there is none, because this node never took part."""
+        """Reads the quorum-state file.
+
+        Returns None if it does not exist, because this node has never been in a quorum.
+        """
         if not self._files.exists(self._path):
             return None
         try:

@@ -68,8 +68,11 @@ class ControlRecord(msgspec.Struct, frozen=True):
 
 
 def leader_change_records(leader: Leader, membership: Membership) -> list[ControlRecord]:
-    """Returns the records that open the leader's epoch. Under kraft.version 1 these include the voters if they are not
-    in the log yet, or if the leader's own entry is out of date."""
+    """Returns the control records with which a new leader begins its epoch.
+
+    Under kraft.version 1, they include the voter set if it is not in the log yet, or if the leader's own entry is out
+    of date.
+    """
     records = [
         ControlRecord(
             ControlRecordType.LEADER_CHANGE,
@@ -141,8 +144,10 @@ class BatchTooLargeError(Exception):
 
 
 class DataBatch:
-    """Builds one batch of metadata records, which is written atomically. Its offset is given last, so that records can
-    be added incrementally."""
+    """Builds one batch of metadata records, which is written atomically.
+
+    The base offset is needed only by `build`, so records can be added before it is known.
+    """
 
     __slots__ = ("_builder", "_max_size_bytes", "records")
 
@@ -152,12 +157,12 @@ class DataBatch:
         self._builder = RecordsBuilder()
         self._max_size_bytes = max_size_bytes
         self.records: list[tuple[Message, int]] = []
-        """The pairs of message and version."""
+        """The records added so far, as (message, version) pairs."""
         for record in records:
             self.add(record)
 
     def add(self, record: tuple[Message, int]) -> None:
-        """Adds a record. Raises BatchTooLarge."""
+        """Adds a record. Raises BatchTooLargeError if the batch then exceeds its size limit."""
         self.records.append(record)
         self._builder.append(0, None, encode_metadata_record(*record))
         if self._builder.size > self._max_size_bytes:
@@ -192,7 +197,7 @@ encode_metadata_record = serde.encode_record
 
 
 def control_records(batch: RecordBatch) -> list[ControlRecord]:
-    """The records of a control batch. Raises DecodeError."""
+    """Decodes the records of a control batch. Raises DecodeError if one is malformed."""
     return [_control_record(record.key, record.value) for record in batch.records(MAX_BATCH_SIZE_BYTES)]
 
 
@@ -207,7 +212,7 @@ def _control_record(key: bytes | None, value: bytes | None) -> ControlRecord:
 
 
 def data_records(batch: RecordBatch) -> Iterator[tuple[Message, int]]:
-    """The metadata records of a batch. Raises DecodeError."""
+    """Yields the metadata records of a batch as (message, version) pairs. Raises DecodeError if one is malformed."""
     for record in batch.records(MAX_BATCH_SIZE_BYTES):
         if record.value is None:
             raise DecodeError(f"the metadata record at offset {record.offset} has no value")
@@ -215,8 +220,10 @@ def data_records(batch: RecordBatch) -> Iterator[tuple[Message, int]]:
 
 
 def valid_prefix(records: Any, next_offset: int, epoch: int, last_epoch: int) -> list[RecordBatch]:
-    """Returns the batches from a leader of `epoch` that continue a log ending at `next_offset` in `last_epoch`. They
-    are complete, intact, in order, and of no later epoch. Everything from the first invalid batch on is fetched again.
+    """Returns the fetched batches that can be appended to this node's log, up to the first invalid batch.
+
+    A valid batch is complete, has a correct CRC, continues from `next_offset`, and has an epoch between `last_epoch`
+    (the log's) and `epoch` (the leader's). The rest is fetched again.
     """
     batches: list[RecordBatch] = []
     try:
@@ -232,7 +239,7 @@ def valid_prefix(records: Any, next_offset: int, epoch: int, last_epoch: int) ->
 
 
 def as_buffer(records: Any) -> Buffer:
-    """Returns the value of a records field as one buffer. It may be absent, one buffer, or pieces of one."""
+    """Returns the value of a records field as one buffer. The value may be None, a buffer, or a sequence of buffers."""
     if records is None:
         return b""
     if isinstance(records, bytes | bytearray | memoryview):

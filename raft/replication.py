@@ -50,7 +50,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 FRESH_MS = 5_000
-"""Records that arrive this soon after a response that had caught us up count as just written."""
+"""Fetched records count as just written if they arrive within this time after the follower was last caught up."""
 
 
 class PendingFetch(msgspec.Struct, frozen=True):
@@ -85,8 +85,10 @@ def on_fetch_request(quorum: Quorum, event: RequestArrived, request: FetchReques
 
 
 def _names_metadata_partition(request: FetchRequest | FetchResponse) -> bool:
-    """Whether the message is about the metadata partition. It is named by its id, or by its name in the versions before
-    ids."""
+    """Whether a Fetch request or response is about the metadata partition only.
+
+    The topic is matched by id, or by name in older versions.
+    """
     topics = request.topics if isinstance(request, FetchRequest) else request.responses
     if len(topics) != 1 or len(topics[0].partitions) != 1:
         return False
@@ -145,7 +147,10 @@ def _on_progress(quorum: Quorum, request: FetchRequest, partition: FetchRequest.
 
 
 def _try_complete_fetch(quorum: Quorum, event: RequestArrived, request: FetchRequest, is_final: bool) -> bool:
-    """Responds to the fetch if there is anything new, or if this is the last chance. Returns whether it responded."""
+    """Responds to a fetch if there is anything new for the replica, or if `is_final` is set.
+
+    Returns whether it responded.
+    """
     partition = request.topics[0].partitions[0]
     leader = quorum.state
     assert isinstance(leader, Leader)
@@ -181,7 +186,10 @@ def _try_complete_fetch(quorum: Quorum, event: RequestArrived, request: FetchReq
 
 
 def complete_pending_fetches(quorum: Quorum, high_watermark_rose: bool = False) -> None:
-    """Completes pending fetches after an append. A new high watermark completes all of them."""
+    """Responds to the pending fetches for which there is something new.
+
+    If the high watermark rose, responds to all of them.
+    """
     for request_id, pending in list(quorum.pending_fetches.items()):
         if _try_complete_fetch(quorum, pending.event, pending.request, is_final=high_watermark_rose):
             del quorum.pending_fetches[request_id]
@@ -248,7 +256,11 @@ def fetch_from_bootstrap(quorum: Quorum) -> float:
 
 
 def _send_fetch(quorum: Quorum, node: Node) -> float:
-    """Sends a fetch. The leader treats its offset as durable, so it first waits for all appends to be synced."""
+    """Sends a Fetch request, and returns when to poll again.
+
+    On a node that can be a voter, nothing is sent until the log is synced, because the leader treats the fetch offset
+    as durable.
+    """
     if quorum.must_sync_before_fetch and quorum.synced_offset < quorum.outline.end_offset:
         return INFINITY
     config = quorum.config
@@ -300,10 +312,12 @@ def on_fetch_response(quorum: Quorum, event: ResponseArrived, response: FetchRes
 
 
 def _on_duplicate_id(quorum: Quorum, node: Node, epoch: int, error: ErrorCode) -> bool:
-    """Handles a response that names this node as leader although it is not. The others may mean a dead process, such as
-    this node before it lost its disk, if they have not elected a new leader yet. Only a response from the leader itself
-    proves a duplicate id. Only the leader serves a fetch in its epoch, so this node fetches with that epoch from now
-    on. Kafka's node exits in either case."""
+    """Handles a fetch response that names this node's id as the leader, although this node does not lead.
+
+    The sender may mean a dead process, such as this node before it lost its disk, if no new leader has been elected
+    yet. Only a response from the leader itself proves a duplicate id, and raises DuplicateNodeIdError. To get such a
+    response, this node fetches with the reported epoch from now on. Kafka's node exits in either case.
+    """
     config = quorum.config
     if error in (ErrorCode.NONE, ErrorCode.UNKNOWN_SERVER_ERROR):
         raise DuplicateNodeIdError(
@@ -356,8 +370,11 @@ def _on_successful_fetch(quorum: Quorum, follower: Follower) -> None:
 
 
 def _append(quorum: Quorum, partition: FetchResponse.PartitionData, *, is_fresh: bool) -> bool:
-    """Appends the records that continue the log. Returns False if there were records but none was valid, because the
-    next response is likely to be the same. `is_fresh` means that they were written since the last response."""
+    """Appends the fetched batches that continue the log.
+
+    Returns False, to back off, if the response had records but no valid batch, because the next response is likely to
+    be the same. `is_fresh` means that the records were written since the previous response.
+    """
     outline = quorum.outline
     batches = valid_prefix(partition.records, outline.end_offset, quorum.epoch, outline.last_epoch)
     if not batches:
@@ -450,8 +467,11 @@ def _serve_snapshot(
 
 
 def _begin_snapshot(quorum: Quorum, follower: Follower, snapshot_id: OffsetAndEpoch) -> bool:
-    """Starts to fetch a snapshot. Returns False if there is nothing to fetch, because the next response is likely to be
-    the same."""
+    """Starts to fetch a snapshot from the leader.
+
+    Returns False, to back off, if this node already has the snapshot, because the next response is likely to be the
+    same.
+    """
     if snapshot_id in quorum.outline.snapshots:
         if quorum.log_throttle.is_due(snapshot_id, quorum.now.ms):
             logger.info("the leader names snapshot %s, which this node already has", snapshot_id)

@@ -162,7 +162,10 @@ def end_quorum_epoch_response(error: ErrorCode, leadership: Leadership, version:
 
 
 def preferred_candidates(partition: EndQuorumEpochRequest.PartitionData) -> list[ReplicaKey]:
-    """Returns the candidates in order of preference. Version 0 knows only their ids."""
+    """Returns the successors that a resigning leader proposes, in order of preference.
+
+    Version 0 of the request has no directory ids.
+    """
     if partition.preferred_candidates:
         return [
             ReplicaKey.of(info.candidate_id, info.candidate_directory_id) for info in partition.preferred_candidates
@@ -333,7 +336,9 @@ def _message(error: ErrorCode, message: str | None) -> str | None:
 
 
 def describe_quorum_error(error: ErrorCode, request: DescribeQuorumRequest | None = None) -> DescribeQuorumResponse:
-    """Returns the error for each requested partition, or for the metadata partition."""
+    """Builds a DescribeQuorum response with `error` for each requested partition, or for the metadata partition if
+    there is no request.
+    """
     requested = [(TOPIC, [PARTITION])]
     if request is not None:
         requested = [(t.topic_name, [p.partition_index for p in t.partitions]) for t in request.topics]

@@ -1,9 +1,9 @@
-"""Keeps a quorum of one apart from an older quorum with the same cluster id.
+"""Keeps a newly formatted standalone controller from taking over an existing quorum with the same cluster id.
 
-A voter that loses its disk and is formatted with `--standalone` again elects itself, with an empty log. The others
-still have its address. If they took it for their leader, they would truncate all metadata. So it refuses every node
-that knows its node id with another directory, without adopting or revealing an epoch. That needs no stored state, and
-so holds across restarts.
+A voter that loses its disk and is formatted with `--standalone` again elects itself, with an empty log. The other
+voters still have its address. If they took it for their leader, they would truncate all metadata. So the standalone
+controller rejects every node that expects another directory id for it, without adopting or revealing an epoch. This
+needs no stored state, and so works across restarts.
 """
 
 from __future__ import annotations
@@ -38,7 +38,10 @@ _RESPONSES: Final[dict[type[Message], Callable[..., Message]]] = {
 
 
 def add_known_voters(quorum: Quorum, request: Message) -> Message:
-    """Only Vote and BeginQuorumEpoch say which directory they are meant for."""
+    """Adds tagged fields with this node's known and committed voters to an outgoing request.
+
+    Vote and BeginQuorumEpoch need no known voters, because they already name the receiver's directory id.
+    """
     needs_tag = isinstance(request, EndQuorumEpochRequest | FetchRequest | UpdateRaftVoterRequest)
     if needs_tag and quorum.membership.is_reconfiguration_supported:
         encode_tag(request, Tag.KNOWN_VOTERS, quorum.membership.voters.keys)
@@ -48,7 +51,12 @@ def add_known_voters(quorum: Quorum, request: Message) -> Message:
 
 
 def check_request(quorum: Quorum, request: Message) -> Message | None:
-    """Returns the refusal of a request from the other quorum. Stops the node if that quorum has a leader."""
+    """Returns an error response if this node is a sole voter and the request comes from a quorum that expects another
+    directory id for it.
+
+    Returns None for any other request. Raises OutdatedVoterError, which stops the node, if the other quorum has a
+    leader.
+    """
     if not quorum.is_only_voter or not isinstance(request, _Request):
         return None
     if checks.is_wrong_cluster(quorum, request.cluster_id):

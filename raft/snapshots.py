@@ -88,8 +88,10 @@ class MembershipAt(msgspec.Struct, frozen=True):
 
 
 class SnapshotWriter:
-    """Collects records into batches. `append` writes to the page cache; `finish` adds the footer, and the owner then
-    freezes the raw snapshot."""
+    """Encodes metadata records into the batches of a snapshot file.
+
+    `append` writes to the page cache and `finish` adds the footer; the caller then makes the file durable.
+    """
 
     def __init__(self, raw: RawSnapshotWriter, timestamp: int, now_ms: int, membership: MembershipAt) -> None:
         self._raw = raw
@@ -128,8 +130,10 @@ class SnapshotWriter:
 
 
 class MetadataSnapshotWriter:
-    """A snapshot that the local state machine writes: it calls `append` any number of times and then `freeze`, or
-    `close` to discard it."""
+    """A metadata snapshot that this node is writing.
+
+    Call `append` any number of times, and then `freeze` to keep the snapshot or `close` to discard it.
+    """
 
     def __init__(
         self, raw: RawSnapshotWriter, writer: SnapshotWriter, freeze: Callable[[RawSnapshotWriter], Awaitable[None]]
@@ -182,7 +186,7 @@ def read_all(raw: RawSnapshotReader) -> bytes:
 
 
 def intact_batches(snapshot_id: OffsetAndEpoch, content: Buffer) -> Iterator[RecordBatch]:
-    """Yields all the batches in order. Raises SnapshotError where one is damaged."""
+    """Yields a snapshot's batches in order. Raises SnapshotError at a damaged batch."""
     try:
         for batch in iter_batches(memoryview(content)):
             if not batch.is_valid_crc():
@@ -193,7 +197,7 @@ def intact_batches(snapshot_id: OffsetAndEpoch, content: Buffer) -> Iterator[Rec
 
 
 def read_control_records(snapshot_id: OffsetAndEpoch, content: Buffer) -> list[ControlRecord]:
-    """Returns the records of all control batches, the header first."""
+    """Returns a snapshot's control records, the header first."""
     records: list[ControlRecord] = []
     for batch in intact_batches(snapshot_id, content):
         if batch.is_control:
@@ -204,7 +208,10 @@ def read_control_records(snapshot_id: OffsetAndEpoch, content: Buffer) -> list[C
 
 
 def read_last_contained_timestamp(raw: RawSnapshotReader) -> int:
-    """Reads the timestamp from the header alone. This waits for the disk."""
+    """Reads the timestamp of the last record that a snapshot covers from the snapshot's header.
+
+    This waits for the disk.
+    """
     head = raw.read(0, READ_SIZE_BYTES)
     try:
         batch = next(iter_batches(memoryview(head), partial_tail=True))
@@ -242,7 +249,7 @@ class LoadedSnapshot:
 
     @property
     def batches(self) -> Iterator[Sequence[tuple[Message, int]]]:
-        """The metadata records, a few hundred at a time. Raises SnapshotError."""
+        """The snapshot's metadata records, in lists of a few hundred. Raises SnapshotError if a record is malformed."""
         chunk: list[tuple[Message, int]] = []
         for batch in iter_batches(memoryview(self._content)):
             if batch.is_control:

@@ -38,9 +38,12 @@ class LogSyncer:
         on_synced: Callable[[LogSynced], int],
         on_fault: Callable[[BaseException], None],
     ) -> None:
-        """`on_synced` reports a sync to the quorum, and returns the offset below which the log is durable."""
+        """Creates a syncer for the log.
+
+        `on_synced` is called after each sync, and returns the offset below which the log is durable.
+        """
         self.truncations = 0
-        """The number of truncations. A sync that began before a truncation does not cover later appends."""
+        """How often the log has been truncated. A sync that began before a truncation does not cover later appends."""
         self.awaited_offset = 0
         """The end offset of the last batch that a request waits for."""
         self._log = replicated_log
@@ -70,7 +73,10 @@ class LogSyncer:
             self._idle_sync = asyncio.get_running_loop().call_later(IDLE_SYNC_S, self._request_now)
 
     async def wait_for(self, offset: int) -> None:
-        """Waits until the log is durable up to the offset, which it must not be yet."""
+        """Requests a sync, and waits until the log is durable up to `offset`.
+
+        Call this only if the log is not yet durable that far.
+        """
         synced: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._waiters.append((offset, synced))
         self._request_now()

@@ -31,7 +31,9 @@ _PORTS: Final = range(1, 65536)
 
 
 def is_undelivered_vote(request: Message, response: Message | None) -> bool:
-    """Whether a Vote got no response, or one from another node than the intended voter."""
+    """Whether `request` is a Vote that did not reach the intended voter: there was no response, or another node
+    responded.
+    """
     if not isinstance(request, VoteRequest):
         return False
     if not isinstance(response, VoteResponse) or not rpc.names_metadata_partition(response):
@@ -40,14 +42,17 @@ def is_undelivered_vote(request: Message, response: Message | None) -> bool:
 
 
 class VoterDiscovery:
-    """The new addresses that this node has learned. The driver sends the probes."""
+    """Learns and remembers the new addresses of voters that have moved. The driver sends the probe requests."""
 
     def __init__(self, config: QuorumConfig, membership: Callable[[], Membership]) -> None:
         self._config = config
         self._membership = membership
         self._own_address = config.endpoints.address(config.listener_name)
         self._moves: dict[ReplicaKey, tuple[Node, Node]] = {}
-        """Each voter at its stored address and at its new one. An entry has no effect once the log is updated."""
+        """For each voter that has moved: its address in the log, and its new address.
+
+        An entry has no effect once the log is updated.
+        """
         self._in_flight: set[Address] = set()
         self._next_probe_s = float("-inf")
 
@@ -81,7 +86,9 @@ class VoterDiscovery:
             self._learn_address(response)
 
     def respond_to_probe(self, request: Message) -> Message | None:
-        """Returns None unless the request is a probe from this cluster."""
+        """Returns a response with this node's address if `request` is an address probe from this cluster, and otherwise
+        None.
+        """
         if not isinstance(request, VoteRequest) or request.topics or request.cluster_id != self._config.cluster_id:
             return None
         return self._add_own_address(VoteResponse()) if self._learn_address(request) else None
@@ -93,7 +100,10 @@ class VoterDiscovery:
         return message
 
     def _learn_address(self, message: Message) -> bool:
-        """Returns whether the message names its sender."""
+        """Remembers the voter address in a probe or in its response.
+
+        Returns whether the message contained its sender's address.
+        """
         try:
             sender = decode_tag(message, Tag.VOTER_ADDRESS, tuple[ReplicaKey, str, Address])
         except DecodeError:

@@ -1,7 +1,7 @@
 """Chooses the next voter change in a self-managing quorum: one voter for up to two nodes, otherwise three.
 
-Only the leader decides, one change at a time, so two nodes never fill the same vacancy. Pure. Apache Kafka has no
-counterpart: its `controller.quorum.auto.join.enable` makes every controller a voter.
+Only the leader decides, one change at a time, so two nodes never fill the same vacancy. This module does no I/O. Apache
+Kafka has no counterpart: its `controller.quorum.auto.join.enable` makes every controller a voter.
 """
 
 from __future__ import annotations
@@ -23,8 +23,11 @@ class VoterChange(NamedTuple):
 
 
 def next_change(voters: Mapping[ReplicaKey, float], ready: Collection[ReplicaKey]) -> VoterChange | None:
-    """`voters` maps each voter to the milliseconds since it was last heard. `ready` are the observers that could become
-    voters."""
+    """Returns the voter to add or remove next, or None if the voter set should stay as it is.
+
+    `voters` maps each voter to the milliseconds since it was last heard from. `ready` has the observers that could
+    become voters.
+    """
     ids = {key.id for key in voters}
     silent = sorted(key for key, silence_ms in voters.items() if silence_ms > SILENT_AFTER_MS)
     if len(voters) < TARGET_VOTERS:

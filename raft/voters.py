@@ -22,7 +22,7 @@ REMOVED_VOTERS_MAX = 100
 
 
 class ReplicaKey(NamedTuple):
-    """A replica by node id and, where known, the id of its metadata log directory."""
+    """The identity of a replica: its node id and, if known, the id of its metadata log directory."""
 
     id: int
     directory_id: Uuid | None = None
@@ -50,7 +50,10 @@ class Address(NamedTuple):
 
 
 class Node(NamedTuple):
-    """Where a request goes. Bootstrap servers, whose id is not known yet, count down from -2."""
+    """The destination of a Raft request.
+
+    Bootstrap servers, whose ids are unknown, get negative ids from -2 downwards.
+    """
 
     id: int
     host: str
@@ -61,7 +64,7 @@ class Node(NamedTuple):
 
 
 class Endpoints:
-    """Addresses by listener name; immutable. Listener names are upper case, as Kafka normalises them."""
+    """An immutable map from listener name to address. Listener names are upper case, as Kafka normalises them."""
 
     __slots__ = ("_addresses",)
 
@@ -103,7 +106,10 @@ class VoterNode(NamedTuple):
 
 
 class VoterSet:
-    """The voters by id; immutable, in id order. `removed` has the keys of former voters, and is not compared."""
+    """An immutable set of voters, ordered by id.
+
+    `removed` has the keys of former voters, and is ignored when sets are compared.
+    """
 
     __slots__ = ("_nodes", "removed")
 
@@ -148,7 +154,9 @@ class VoterSet:
         return None if address is None else Node(voter_id, address.host, address.port)
 
     def needs_update(self, node: VoterNode) -> bool:
-        """Whether `node` is this voter with other endpoints or versions, or with a directory not yet known here."""
+        """Whether `node` is a voter whose entry in this set has different endpoints or versions, or lacks its directory
+        id.
+        """
         return self.is_voter(node.key) and self._nodes[node.key.id] != node
 
     def add(self, node: VoterNode) -> VoterSet | None:
@@ -157,7 +165,10 @@ class VoterSet:
         return VoterSet([*self, node], (key for key in self.removed if key != node.key))
 
     def remove(self, key: ReplicaKey) -> VoterSet | None:
-        """Returns the set without the voter of exactly this key; None if there is none, or if it is the last."""
+        """Returns a copy of the set without the voter that has exactly this key.
+
+        Returns None if there is no such voter, or if it is the only one.
+        """
         node = self._nodes.get(key.id)
         if node is None or node.key != key or len(self._nodes) == 1:
             return None
@@ -185,7 +196,10 @@ NO_VOTERS = VoterSet()
 
 
 class LogHistory(Generic[T]):
-    """Values by the offset that set them, in ascending order; truncated at either end with the log."""
+    """The successive values of a setting, each with the log offset at which it was set.
+
+    The history is truncated at either end together with the log.
+    """
 
     __slots__ = ("_offsets", "_values")
 
@@ -220,8 +234,10 @@ class LogHistory(Generic[T]):
         del self._offsets[index:], self._values[index:]
 
     def truncate_old(self, start_offset: int) -> None:
-        """Drops all but the newest of the values set before `start_offset`, because the log may still be truncated to
-        there."""
+        """Drops the values set before `start_offset`, except the newest.
+
+        That value is needed if the log is later truncated back to `start_offset`.
+        """
         index = max(0, bisect_left(self._offsets, start_offset) - 1)
         del self._offsets[:index], self._values[:index]
 
@@ -248,7 +264,9 @@ class Membership:
 
     @property
     def voters_offset(self) -> int | None:
-        """Where the current set was written: -1 if the bootstrap snapshot has it, None if it is the static one."""
+        """The offset of the current voter set's record: -1 if the set is from the bootstrap snapshot, None if it is the
+        static set.
+        """
         return self._voters.last_offset
 
     @property
@@ -269,8 +287,10 @@ class Membership:
         return self._voters.at_or_before(offset)
 
     def was_voter_since(self, committed_offset: int, key: ReplicaKey) -> bool:
-        """Whether the voter is in any set that may be in effect, given only that everything before `committed_offset`
-        is committed."""
+        """Whether `key` is in the last committed voter set or in any later one.
+
+        Records below `committed_offset` count as committed.
+        """
         return any(voters.is_voter(key) for voters in self._voters.since(committed_offset - 1) or [self.static_voters])
 
     def kraft_version_at(self, offset: int) -> int:
