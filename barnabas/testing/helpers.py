@@ -27,7 +27,19 @@ from . import clock
 from .arguments import check_arguments, header_pairs, setting_texts, to_bytes
 from .errors import BrokerError
 from .members import Member
-from .messages import ClearFaults, ConfigureGroup, CreateTopic, Decode, Encode, Fault, Produce, Record, Refusals, Topics
+from .messages import (
+    ClearFaults,
+    ConfigureGroup,
+    CreateTopic,
+    Decode,
+    Encode,
+    Fault,
+    JavaPartition,
+    Produce,
+    Record,
+    Refusals,
+    Topics,
+)
 from .queries import PAUSE_S, Queries, retry
 from .timeouts import scale_timeout
 from .values import to_json
@@ -125,17 +137,21 @@ class Helpers(ABC):
         headers: Mapping[str, bytes | str | None] | Iterable[tuple[str, bytes | str | None]] = (),
         partition: int | None = None,
         timestamp: int | None = None,
+        partitioner: str = "consistent_random",
     ) -> Record:
         """Writes a record, and returns it as stored. Creates the topic if it is missing.
 
         Strings are encoded as UTF-8. Without a partition, equal keys go to the same partition, and records without a
-        key to the first.
+        key to the first. `partitioner` has librdkafka's names: the default hashes keys as confluent-kafka does by
+        default, and `murmur2_random` as Java and `barnabas produce` do.
         """
+        if partitioner not in ("consistent_random", "murmur2_random"):
+            raise ValueError(f"partitioner takes 'consistent_random' or 'murmur2_random', not {partitioner!r}")
         content = to_bytes(key), to_bytes(value), header_pairs(headers)
         at_ms = time.time_ns() // 1_000_000 if timestamp is None else timestamp
         partitions = len(self._queries.leaders(topic, creates=True))
         if partition is None:
-            partition = 0 if content[0] is None else zlib.crc32(content[0]) % partitions
+            partition = self._choose_partition(content[0], partitions, partitioner)
         if not 0 <= partition < partitions:
             raise ValueError(f"topic {topic} has partitions 0 to {partitions - 1}, and no partition {partition}")
         request = Produce(topic, partition, at_ms, *content)
@@ -147,6 +163,15 @@ class Helpers(ABC):
 
         offset, at_ms = retry(write, f"the leader of {topic}-{partition} keeps changing")
         return Record(topic, partition, offset, at_ms, *content)
+
+    def _choose_partition(self, key: bytes | None, partition_count: int, partitioner: str) -> int:
+        if key is None:
+            return 0
+        if partitioner == "consistent_random":
+            return zlib.crc32(key) % partition_count
+        # This package has no dependencies, and the node has the hash function already.
+        partition: int = self._first.process.ask(JavaPartition(key, partition_count), int)
+        return partition
 
     @check_arguments
     def records(self, topic: str, *, uncommitted: bool = False) -> list[Record]:

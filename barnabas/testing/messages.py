@@ -68,6 +68,14 @@ class Leaders:
 
 
 @dataclass
+class JavaPartition:
+    """Requests the partition that Java's producers choose for a key."""
+
+    key: bytes
+    partition_count: int
+
+
+@dataclass
 class Produce:
     """Appends a record. The response is its offset and its timestamp, or None if the node is not the leader."""
 
@@ -221,6 +229,7 @@ Request = (
     | CreateTopic
     | Topics
     | Leaders
+    | JavaPartition
     | Produce
     | LogEnds
     | Read

@@ -207,6 +207,20 @@ def test_faults_are_not_ignored_while_the_broker_is_paused_or_down(broker: Broke
         Broker().fail("Produce", "POLICY_VIOLATION")
 
 
+@pytest.mark.parametrize("settings", [{}, {"partitioner": "murmur2_random"}], ids=["default", "murmur2"])
+def test_a_key_goes_where_librdkafka_puts_it_with_the_same_partitioner(broker, settings):
+    broker.create_topic("orders", partitions=7)
+    keys = [b"alice", b"bob", b"marta", b"a", b"\xff\xfe\xfd", "Kraków".encode()]
+    producer = Producer({"bootstrap.servers": broker.bootstrap_servers, **settings})
+    for key in keys:
+        producer.produce("orders", b"", key)
+    assert producer.flush(DEADLINE_S) == 0
+    expected = {each.key: each.partition for each in broker.records("orders")}
+    assert {key: broker.produce("orders", "", key=key, **settings).partition for key in keys} == expected
+    with pytest.raises(ValueError, match="'murmur2_random', not 'murmur'"):
+        broker.produce("orders", "", partitioner="murmur")
+
+
 def test_continues_after_an_impossible_request(broker: Broker) -> None:
     pid = broker.pid
     for impossible in (
