@@ -2,21 +2,23 @@
 
 from __future__ import annotations
 
-import json
 import logging
 import posixpath
 import re
+from collections import defaultdict
 from functools import partial
+from importlib.resources import files as package_files
 from pathlib import Path
 from typing import Final
 
 import yaml
 from markdown_it import MarkdownIt
 from mkdocs.config.defaults import MkDocsConfig
-from mkdocs.structure.files import File, Files
+from mkdocs.structure.files import File, Files, InclusionLevel
 from mkdocs.structure.pages import Page
 
 from common.version import __version__
+from docs.site.search_index import extend_search_index
 from ops.release.published_pages import Repository
 
 logger = logging.getLogger("mkdocs.hooks")
@@ -29,11 +31,10 @@ OUTSIDE_PAGES: Final = {
 }
 """The files of the repository's root that are pages too, each with its name on the site."""
 LIST_INDENT: Final = 4
-INTRODUCTION_BOOST: Final = 0.4
-"""The theme's search weighs the top of a page up to 2.5 times as much as a section, where messages are explained."""
 
 _LINK: Final = re.compile(r"\[(?P<text>[^\]]*)\]\((?P<path>[^)#:\s]+)(?P<anchor>#[^)\s]*)?\)")
 _LIST_MARKER: Final = re.compile(r" *(?:[-*]|\d+\.) ")
+_THEME_WORKER: Final = re.compile(r"assets/javascripts/workers/search\.\w+\.min\.js")
 _REDIRECT: Final = """\
 <!doctype html>
 <html lang="en">
@@ -45,10 +46,14 @@ _REDIRECT: Final = """\
 <p>This page has moved to <a href="{address}">{address}</a>.
 """
 
+_link_texts: Final[defaultdict[str, set[str]]] = defaultdict(set)
+"""The texts of the links to each address of the site, which are collected while the pages are built."""
+
 
 def on_config(config: MkDocsConfig) -> None:
     """Each heading of the index becomes a section, with the pages that it links to as a whole."""
     docs = Path(config.docs_dir)
+    _link_texts.clear()
     listed: set[str] = set()
     config.nav = [{"Index": "README.md"}]
     for title, text in re.findall(r"^## (.+?)\n(.+?)(?=^## |\Z)", (docs / "README.md").read_text(), re.M | re.S):
@@ -61,6 +66,8 @@ def on_config(config: MkDocsConfig) -> None:
 def on_files(files: Files, config: MkDocsConfig) -> None:
     for source, name in OUTSIDE_PAGES.items():
         files.append(File.generated(config, name, abs_src_path=str(Path(config.docs_dir).parent / source)))
+    lunr = package_files("mkdocs.contrib.search") / "templates/search/lunr.js"
+    files.append(File.generated(config, "site/lunr.js", content=lunr.read_bytes(), inclusion=InclusionLevel.INCLUDED))
 
 
 def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, files: Files) -> str:
@@ -72,9 +79,17 @@ def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, files: Fil
     return _LINK.sub(partial(_rewrite_link, source, config), _indent_lists(markdown))
 
 
+def on_post_page(output: str, page: Page, config: MkDocsConfig) -> str:
+    output, count = _THEME_WORKER.subn("site/search_worker.js", output)
+    if not count:
+        logger.warning("%s does not name the theme's search worker, so hooks.py cannot replace it", page.url)
+    return output
+
+
 def on_post_build(config: MkDocsConfig) -> None:
-    _write_redirects(Path(config.site_dir), yaml.safe_load(Path(config.docs_dir, "site/redirects.yml").read_text()))
-    _weigh_search_index(Path(config.site_dir, "search/search_index.json"))
+    site, sources = Path(config.site_dir), Path(config.docs_dir, "site")
+    _write_redirects(site, yaml.safe_load((sources / "redirects.yml").read_text()))
+    extend_search_index(site / "search/search_index.json", _link_texts, sources)
 
 
 def _write_redirects(site: Path, redirects: dict[str, str]) -> None:
@@ -84,14 +99,6 @@ def _write_redirects(site: Path, redirects: dict[str, str]) -> None:
             logger.warning("redirects.yml leads from %s to %s, but only the second must be a page", old, new)
         else:
             page.write_text(_REDIRECT.format(address=posixpath.relpath(site / f"{new}.html", page.parent)))
-
-
-def _weigh_search_index(path: Path) -> None:
-    index = json.loads(path.read_text())
-    for section in index["docs"]:
-        if "#" not in section["location"]:
-            section["boost"] = INTRODUCTION_BOOST
-    path.write_text(json.dumps(index))
 
 
 def _repository(config: MkDocsConfig) -> Repository | None:
@@ -111,6 +118,7 @@ def _rewrite_link(source: Path, config: MkDocsConfig, link: re.Match[str]) -> st
     docs, text, anchor = Path(config.docs_dir).resolve(), link["text"], link["anchor"] or ""
     target = (source.parent / link["path"]).resolve()
     if name := _find_on_site(target, docs):
+        _link_texts[name.removesuffix(".md") + ".html" + anchor].add(text)
         folder = source.parent if source.is_relative_to(docs) else docs
         return f"[{text}]({posixpath.relpath(docs / name, folder)}{anchor})"
     if not target.exists():

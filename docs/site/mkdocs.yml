@@ -5,7 +5,7 @@ site_dir: ../../dist/site
 exclude_docs: |
   /generators/
   /site/*
-  !/site/search.js
+  !/site/search_worker.js
 use_directory_urls: false
 strict: true
 validation:
@@ -14,7 +14,6 @@ validation:
   unrecognized_links: warn
   anchors: warn
 hooks: [hooks.py]
-extra_javascript: [site/search.js]
 extra:
   # Not `repo_url`, with which every page would ask GitHub for the repository's stars.
   repository: !ENV [RELEASE_REPOSITORY_URL, ""]
@@ -25,12 +24,7 @@ theme:
   palette:
     - {media: "(prefers-color-scheme: light)", scheme: default}
     - {media: "(prefers-color-scheme: dark)", scheme: slate}
-plugins:
-  # People paste messages. So settings and findings stay one word, and a title with one of the words does not win.
-  - search:
-      separator: '[\s,:;!?=\[\]()"`/]+|\.(?!\w)|&[lg]t;'
-      fields:
-        title: {boost: 2.0}
+plugins: [search] # It writes the index for search_worker.js.
 markdown_extensions:
   - pymdownx.highlight
   - pymdownx.superfences

@@ -1,4 +1,4 @@
-"""The site shows what the Markdown says, finds the product's messages, and asks no other host."""
+"""The site shows what the Markdown says, finds tasks and the product's messages, and asks no other host."""
 
 import re
 import subprocess
@@ -28,6 +28,15 @@ MESSAGES = {
     "NOT_ENOUGH_REPLICAS": "fix/troubleshooting",
     "payments has transactions, so this output can contain aborted records": "develop/records",
     "group-too-slow": "fix/lag",
+}
+TASKS = {
+    "increase partitions": "develop/topics",
+    "purging events": "develop/topics",
+    "web ui": "develop/console",
+    "add a login for my app": "develop/clients",
+    "how do I rewind a subscriber": "develop/groups",
+    "k8s": "other-setups/kubernetes",
+    "uninst": "start/install",
 }
 
 
@@ -79,10 +88,11 @@ def test_a_former_address_leads_to_its_section(page):
     expect(page.get_by_role("heading", name="Records of a stray log")).to_be_in_viewport()
 
 
-def test_the_search_has_the_page_of_a_message_among_its_first_three(page):
+@pytest.mark.parametrize("queries", [MESSAGES, TASKS], ids=["pasted messages", "everyday words"])
+def test_the_search_has_the_right_page_among_its_first_three(page, queries):
     search, results = page.get_by_role("textbox", name="Search"), page.locator(".md-search-result__item")
     found = {}
-    for message in MESSAGES:
+    for message in queries:
         search.fill("")
         search.press("End")
         expect(results).to_have_count(0)
@@ -91,13 +101,21 @@ def test_the_search_has_the_page_of_a_message_among_its_first_three(page):
         expect(results.first).to_be_visible()
         links = (each.locator("a").first.get_attribute("href") for each in results.all()[:3])
         found[message] = [re.search(r"(([a-z-]+/)?[\w-]+)\.html", each)[1] for each in links]
-    assert {message: pages for message, pages in found.items() if MESSAGES[message] not in pages} == {}
+    assert {message: pages for message, pages in found.items() if queries[message] not in pages} == {}
+
+
+def test_an_excerpt_shows_the_manuals_markup_characters_as_text(page):
+    search = page.get_by_role("textbox", name="Search")
+    search.fill("users.txt")
+    search.press("End")
+    expect(page.locator(".md-search-result__item").first).to_contain_text("-K : < users.txt")
 
 
 def test_the_address_of_the_repository_switches_commands_and_links(tmp_path, monkeypatch):
     monkeypatch.setenv(REPOSITORY_VARIABLE, "https://git.example/owner/barnabas")
     copytree(ROOT / "docs/site", tmp_path / "docs/site")
     (tmp_path / "docs/site/redirects.yml").write_text("{}")
+    (tmp_path / "docs/site/keywords.yml").write_text("{}")
     for name in (*OUTSIDE_PAGES, "LICENSE"):
         (tmp_path / name).write_text("# Title\n")
     (tmp_path / "README.md").write_text(
@@ -115,6 +133,7 @@ def test_each_kind_of_dead_link_fails_the_build(tmp_path):
     dead = "gone.md", "../README.md#no-such-section", "../ops/gone.sh"
     copytree(ROOT / "docs/site", tmp_path / "docs/site")
     (tmp_path / "docs/site/redirects.yml").write_text("former: gone")
+    (tmp_path / "docs/site/keywords.yml").write_text("gone: words")
     for name in OUTSIDE_PAGES:
         (tmp_path / name).write_text("# Title\n")
     links = "".join(f"[page](../{each})\n" for each in OUTSIDE_PAGES)
@@ -122,4 +141,4 @@ def test_each_kind_of_dead_link_fails_the_build(tmp_path):
         " ".join(f"[dead]({each})" for each in dead) + f"\n\n## Section\n\n{links}"
     )
     built = build(tmp_path, tmp_path / "site")
-    assert built.returncode and "Aborted with 4 warnings" in built.stdout + built.stderr, built.stderr
+    assert built.returncode and "Aborted with 5 warnings" in built.stdout + built.stderr, built.stderr
