@@ -31,12 +31,14 @@ REPLACEMENTS: Final = {
         ("'.[sql,gssapi]'", "'barnabas[sql,gssapi]'"),
     ),
     "docs/develop/testing.md": (
-        (" `URL` is this repository's clone address.", ""),
-        ("git+URL                                   #", "barnabas          #"),
+        (" `URL` is this repository's\nclone address, or `file:///path/to/clone`.", ""),
         _FIXTURE,
         ("git+URL", "barnabas"),
     ),
-    "docs/start/tutorial.md": ((" Replace `URL` with this repository's clone address.", ""), _FIXTURE),
+    "docs/start/tutorial.md": (
+        (" Replace `URL` with this repository's clone address,\nor with `file:///path/to/clone`.", ""),
+        _FIXTURE,
+    ),
 }
 """For each page, its texts for a clone and their published forms, in the order in which they are replaced."""
 

@@ -1,4 +1,4 @@
-"""The recipes of docs/develop/commands.md and docs/fix/troubleshooting.md."""
+"""The recipes of the manual's pages on commands, topics, groups, records and troubleshooting."""
 
 import json
 import re
@@ -9,7 +9,7 @@ from confluent_kafka import Producer
 
 from tests.support.kafka_commands import Commands
 from tests.support.launcher import ROOT
-from tests.support.manual import blocks, section
+from tests.support.manual import PAGES, blocks, section
 from tests.support.secured_cluster import AUTHORIZER
 
 
@@ -93,6 +93,35 @@ def test_the_commands_for_troubleshooting(shell):
     assert len(set(lines)) > 20
     for line in dict.fromkeys(lines):
         shell.run(line.replace("group seek", "group seek -y"))
+
+
+def run_page(shell, page):
+    """Runs each line of the page's examples, and confirms the questions."""
+    for line in "".join(re.findall(r"^```sh\n(.*?)^```", PAGES[page].read_text(), re.M | re.S)).splitlines():
+        shell.run(re.sub(r"(topic (trim|delete)|group (seek|delete)) ", r"\1 -y ", line))
+
+
+@pytest.mark.extended
+def test_the_commands_for_topics(shell):
+    run_page(shell, "develop/topics")
+    assert "orders" not in shell.run("barnabas topic list").stdout
+
+
+@pytest.mark.extended
+def test_the_commands_for_groups(shell):
+    shell.run("barnabas produce orders one two; barnabas consume orders -g readers -e")
+    run_page(shell, "develop/groups")
+    assert "readers" not in shell.run("barnabas group list").stdout
+
+
+@pytest.mark.extended
+def test_a_message_is_sent_read_and_copied(shell):
+    shell.run(
+        """barnabas topic create orders -p 3; echo 'alice:{"age": 30}' > users.txt; barnabas produce orders two"""
+    )
+    for title in "Send a message", "Read the messages in a topic", "Copy a topic":
+        shell.run(blocks("develop/records", title, "sh")[0])
+    assert "alice a first order source=shell\n" in shell.run(r"barnabas consume copy -e -f '%k %v %h\n'").stdout
 
 
 @pytest.mark.extended
