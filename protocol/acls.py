@@ -10,9 +10,9 @@ from enum import IntEnum
 from typing import Final
 
 UNKNOWN: Final = 0
-"""Shared by all these enums. It is never valid in a request."""
+"""The code for an unknown value in every ACL enum. It is never valid in a request."""
 ANY: Final = 1
-"""Shared by all these enums, and valid only in filters."""
+"""The code that matches any value, in every ACL enum. It is valid only in filters."""
 
 
 class ResourceType(IntEnum):
@@ -28,7 +28,7 @@ class ResourceType(IntEnum):
 class PatternType(IntEnum):
     ANY = 1
     MATCH = 2
-    """Only in filters: all patterns that match a name."""
+    """Selects every pattern that applies to a resource name. Valid only in filters."""
     LITERAL = 3
     PREFIXED = 4
 
@@ -60,7 +60,7 @@ class Permission(IntEnum):
 CLUSTER_NAME: Final = "kafka-cluster"
 """The name of the one resource of type CLUSTER."""
 WILDCARD: Final = "*"
-"""As the name of a literal pattern it stands for all names, as a host for all hosts."""
+"""The ACL wildcard: it matches all resources as the name of a literal pattern, and all hosts as a host."""
 ANONYMOUS: Final = "User:ANONYMOUS"
 """The principal of an unauthenticated client."""
 EVERYONE: Final = "User:*"

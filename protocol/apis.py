@@ -1,8 +1,8 @@
 """The APIs: keys, names, versions, listeners, header versions, and the classes of their messages.
 
-Keys 4 to 7 (LeaderAndIsr, StopReplica, UpdateMetadata, ControlledShutdown) went with ZooKeeper and have no messages any
-more; keys are never used again. A header version follows from whether the request's version is flexible (KIP-482).
-Kafka's counterparts are `ApiKeys` and `ApiMessageType`.
+Keys 4 to 7 (LeaderAndIsr, StopReplica, UpdateMetadata, ControlledShutdown) were removed along with ZooKeeper mode and
+have no messages here; keys are never reused. A header version follows from whether the request's version is flexible
+(KIP-482). Kafka's counterparts are `ApiKeys` and `ApiMessageType`.
 """
 
 from __future__ import annotations
@@ -110,24 +110,41 @@ STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE: Final = 93
 UNREGISTER_CONTROLLER: Final = 94
 
 BARNABAS_BACKUP: Final = 32000
-"""The one private API (extensions/backup_api.py). Its key is far from Kafka's."""
+"""The key of Barnabas's only private API (extensions/backup_api.py).
+
+It is far above Kafka's keys, to avoid collisions.
+"""
 PRIVATE_CLIENT_ID: Final = "__barnabas_private"
-"""Brokers advertise the private API to this client id, with or without a backup. Release 0.5 and Kafka do not."""
+"""The client id to which brokers always advertise the private API.
+
+Brokers of release 0.5 and of Apache Kafka do not.
+"""
 SERIES_CLIENT_ID: Final = "barnabas-series"
-"""Brokers with time series advertise the private API to this client id. Release 0.6 would report a denial."""
+"""The client id to which a broker advertises the private API if it records time series.
+
+The id is separate because release 0.6 would report the time series call as an access denial.
+"""
 NODE_SOFTWARE: Final = "barnabas-node"
-"""Controllers advertise the private API to clients of this name."""
+"""The client software name with which nodes identify themselves in ApiVersions.
+
+Controllers advertise the private API only to such clients.
+"""
 BACKUP_CLIENT_ID: Final = "__barnabas_backup"
-"""Brokers with a backup advertise the private API to this client id."""
+"""The client id to which a broker advertises the private API if it has a backup configured."""
 
 PRODUCE_LOWEST_ADVERTISED_VERSION: Final = 0
-"""ApiVersions advertises this as the minimum Produce version, although the real minimum is 3, as Kafka does. Otherwise
-librdkafka concludes that the broker lacks some compression codecs (KAFKA-18659)."""
+"""The minimum Produce version that ApiVersions advertises, although the real minimum is 3.
+
+Kafka does the same, because librdkafka otherwise concludes that the broker lacks some compression codecs (KAFKA-18659).
+"""
 
 
 class ApiSpec(NamedTuple):
-    """`lowest` and `highest` are the versions served; with `latest_unstable` the highest is served only on demand
-    (`unstable.api.versions.enable`)."""
+    """The description of one API: its key, name, versions and listeners.
+
+    `lowest` and `highest` are the versions served, and `flexible` is the first flexible version. With
+    `latest_unstable`, the highest version is served only if `unstable.api.versions.enable` is set.
+    """
 
     key: int
     name: str
@@ -139,7 +156,7 @@ class ApiSpec(NamedTuple):
 
     @property
     def module(self) -> str:
-        """The name of the API in snake_case, also that of its modules."""
+        """The API's name in snake_case, which is also the name of its modules."""
         return "".join(f"_{letter.lower()}" if letter.isupper() else letter for letter in self.name).lstrip("_")
 
     @property
@@ -151,7 +168,7 @@ class ApiSpec(NamedTuple):
 
 
 class _ApiTable(dict[int, ApiSpec]):
-    """Lists Kafka's APIs. A lookup by key also finds the private one."""
+    """Kafka's APIs by key. Iteration omits Barnabas's private API, but a lookup by key finds it."""
 
     def __missing__(self, key: int) -> ApiSpec:
         if key != BARNABAS_BACKUP:
@@ -275,8 +292,10 @@ def response_class(key: int) -> type[Message]:
 
 
 def request_header_version(key: int, version: int) -> int:
-    """Returns the version of a request's header. It is known also for versions that are not supported, since a server
-    reads the header before it refuses."""
+    """Returns the header version for a request.
+
+    This also works for unsupported request versions, since a server must read the header before it can reject them.
+    """
     return 2 if APIS[key].is_flexible(version) else 1
 
 

@@ -50,16 +50,22 @@ UNCOPIED_BYTES_MIN: Final = 4096  # smaller records are cheaper to copy than to 
 
 
 ARRAY_LENGTH_MAX: Final = 1_000_000
-"""The maximum elements of one array, as in Apache Kafka since 4.3.2 (CVE-2026-111108). For a request it limits all
-arrays together, because nested arrays could otherwise fill the request with tiny elements."""
+"""The maximum number of elements in one array, as in Apache Kafka since 4.3.2 (CVE-2026-111108).
+
+In a request, the limit applies to all arrays together, because nested arrays could otherwise fill the request with tiny
+elements.
+"""
 ELEMENTS_WITH_RECORDS_MAX: Final = 100_000
-"""The limit for a request with records, which is decoded without yielding."""
+"""The maximum number of array elements in a request that carries records.
+
+It is lower than for other requests, because such a request is decoded without yielding to the event loop.
+"""
 TAGS_MAX: Final = 10_000
-"""The maximum tagged fields of one struct (CVE-2026-111115)."""
+"""The maximum number of tagged fields in one struct (CVE-2026-111115)."""
 STRING_BYTES_MAX: Final = 0x7FFF
 REPLACEMENT: Final = "\ufffd"
 STRING_ERRORS: Final = "barnabas.java"
-"""The codec error handler name of `replace_as_java`."""
+"""The name under which `replace_as_java` is registered as a codec error handler."""
 
 
 def replace_as_java(error: UnicodeError) -> tuple[str, int]:
@@ -79,7 +85,7 @@ codecs.register_error(STRING_ERRORS, replace_as_java)
 
 
 def read_tag(data: Buffer, position: int, limit: int) -> tuple[int, int, int]:
-    """A tagged field's tag, the end of its value, and where the value begins."""
+    """Reads a tagged field's header. Returns the tag, the end position of the value, and its start position."""
     tag, position = decode_unsigned_varint(data, position)
     size, position = decode_unsigned_varint(data, position)
     if position + size > limit:
@@ -111,7 +117,7 @@ def read_unknown_tags(data: Buffer, position: int, limit: int, count: int) -> tu
 
 
 def join_tags(known: dict[int, bytes], unknown: dict[int, bytes] | None) -> bytes:
-    """The tagged section of a struct: count, then tag, size and value of each in the order of tags."""
+    """Encodes a struct's tagged fields: their count, and then each field's tag, size and value, ordered by tag."""
     fields = {**known, **unknown} if unknown else known
     if unknown and len(fields) != len(known) + len(unknown):
         raise EncodeError(f"unknown tagged fields {sorted(unknown)} hide known ones {sorted(known)}")
@@ -123,7 +129,7 @@ def join_tags(known: dict[int, bytes], unknown: dict[int, bytes] | None) -> byte
 
 
 def records_size(records: RecordBytes) -> int:
-    """Bytes of a records field, -1 for null."""
+    """Returns the size of a records field in bytes, or -1 for null."""
     if records is None:
         return -1
     if isinstance(records, bytes | bytearray | memoryview):
@@ -132,7 +138,10 @@ def records_size(records: RecordBytes) -> int:
 
 
 def write_records(records: Buffer | list[Buffer], parts: list[Buffer], cuts: list[int]) -> None:
-    """Appends the records. A file range is never copied, however short, because reading it may block."""
+    """Appends records to an encoder's output, and notes in `cuts` which pieces must not be copied.
+
+    Those are large buffers, and file ranges of any size, because reading a file may block.
+    """
     for piece in (records,) if isinstance(records, bytes | bytearray | memoryview) else records:
         if len(piece) >= UNCOPIED_BYTES_MIN or not isinstance(piece, bytes | bytearray | memoryview):
             cuts.append(len(parts))

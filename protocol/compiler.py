@@ -1,11 +1,11 @@
 """Compiles message classes to Python source: the code shared by `protocol.encoder` and `protocol.decoder`.
 
-A struct is handled as runs: fields of fixed size that follow one another become one call of `struct`, together with the
-length or count that ends them. Nested structs and arrays are unrolled into the same function. So a field costs about a
-tenth of a microsecond, and `print(decoder_source(cls, version))` shows the format of a version as code.
+Consecutive fixed-size fields, called a run, become one call of `struct`, together with the length or count that follows
+them. Nested structs and arrays are unrolled into the same function. So a field costs about a tenth of a microsecond,
+and `print(decoder_source(cls, version))` shows the format of a version as code.
 
-`resolve` is the schema as data. Annotations are evaluated in the namespace of the message's module, all of a class at
-once, when the class is first used.
+`resolve` returns a message's schema as data. Annotations are evaluated in the namespace of the message's module, all of
+a class at once, when the class is first used.
 """
 
 from __future__ import annotations
@@ -76,10 +76,15 @@ def elements_max_of(cls: type[Message]) -> int:
 
 
 class Source:
-    """One generated function under construction: its lines, the names they use, and the pending run."""
+    """Builds the source code of one generated function: its lines, the globals that they use, and the fixed-size fields
+    that are not emitted yet (`run`).
+    """
 
     def __init__(self, cls: type[Message], version: int, *, pauses: bool = False) -> None:
-        """With `pauses` the function is a generator that yields after each list element."""
+        """Starts the source of a codec for one version of a message class.
+
+        With `pauses`, the generated function is a generator that yields after each list element.
+        """
         self.cls = cls
         self.version = version
         self.pauses = pauses
@@ -109,7 +114,7 @@ class Source:
         return f"{stem}_{self._counter}"
 
     def constant(self, stem: str, value: Any) -> str:
-        """A name for `value` in the function's globals."""
+        """Adds `value` to the generated function's globals, and returns its name there."""
         name = self.fresh(stem)
         self.names[name] = value
         return name

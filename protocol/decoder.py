@@ -2,8 +2,8 @@
 
 In generated code, `struct.error` and IndexError mean truncated data; `protocol.schema` turns them into DecodeError.
 Slicing never raises, so each length is checked against the remaining bytes. A count is accepted only if that many
-minimal elements could follow, and is also capped, because a few bytes become an object of a hundred. A tagged field
-must end where its size says. Invalid UTF-8 gets replacement characters, as in Java.
+minimal elements could follow, and is also capped, because a few bytes of input can become a hundred bytes of objects. A
+tagged field must end where its size says. Invalid UTF-8 gets replacement characters, as in Java.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ def decoder_source(cls: type[Message], version: int) -> str:
 
 
 class DecoderSource(Source):
-    """Writes `generated(data, pos)`, which returns the message and the position after it."""
+    """Builds the source of a decoder, `generated(data, pos)`, which returns the message and the position after it."""
 
     def __init__(self, cls: type[Message], version: int, *, pauses: bool = False) -> None:
         super().__init__(cls, version, pauses=pauses)
@@ -46,7 +46,11 @@ class DecoderSource(Source):
         return "\n".join(head + self.lines) + "\n"
 
     def flush(self, prefix: str = "") -> str:
-        """Writes the pending run as one call, with one more value of format `prefix`; returns that value's variable."""
+        """Emits one unpack call for the pending fixed-size fields.
+
+        If `prefix` gives a `struct` format, the call reads one more value, and the name of that value's variable is
+        returned.
+        """
         extra = self.fresh("n") if prefix else ""
         run = [*self.run, (prefix, extra)] if prefix else self.run
         self.run = []
@@ -75,7 +79,7 @@ class DecoderSource(Source):
         return n
 
     def struct(self, cls: type[Message]) -> str:
-        """Reads one struct; returns the variable that holds it."""
+        """Emits code that reads one struct, and returns the name of the variable that holds it."""
         arguments: list[str] = []
         tagged: list[ResolvedField] = []
         absent_tags: list[int] = []
@@ -136,7 +140,10 @@ class DecoderSource(Source):
                 self.line(f"pos = {end}")
 
     def value(self, cls: type[Message], resolved: ResolvedField) -> str:
-        """Reads one value (one of fixed size: when the run is flushed); returns the variable that holds it."""
+        """Emits code that reads one field, and returns the name of the variable that holds it.
+
+        The code for a fixed-size field is deferred until the next `flush`.
+        """
         path, field, element = path_of(cls, resolved), resolved.field, resolved.element
         nullable = field.is_nullable(self.version)
         if isinstance(field, Fixed):
@@ -151,7 +158,9 @@ class DecoderSource(Source):
         return self.sized(path, type(field), self.is_compact(field), nullable)
 
     def sized(self, path: str, kind: type[Field], compact: bool, nullable: bool) -> str:
-        """A string, bytes or records."""
+        """Emits code that reads a length-prefixed value (string, bytes or records), and returns the name of its
+        variable.
+        """
         variable, end = self.fresh("v"), self.fresh("end")
         n = self.varint_prefix() if compact else self.flush("h" if kind is String else "i")
         with self.nulls(path, variable, n, compact, nullable):
@@ -174,7 +183,7 @@ class DecoderSource(Source):
 
     @contextmanager
     def nulls(self, path: str, variable: str, n: str, compact: bool, nullable: bool) -> Iterator[None]:
-        """Writes the branch on a length: the null case, and the block for all others."""
+        """Emits the null check on a length. Code emitted inside the `with` block handles the non-null case."""
         with self.block(f"if {n} == 0:" if compact else f"if {n} < 0:"):
             self.line(f"{variable} = None" if nullable else f"fail_null({path!r})")
         with self.block("else:"):

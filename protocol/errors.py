@@ -165,7 +165,7 @@ class ErrorCode(IntEnum):
 
 
 def error_code(code: int) -> ErrorCode:
-    """Tolerates unknown error codes, since a peer may be newer."""
+    """Converts a number to an ErrorCode. Unknown numbers become UNKNOWN_SERVER_ERROR, since a peer may be newer."""
     try:
         return ErrorCode(code)
     except ValueError:

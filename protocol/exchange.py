@@ -47,9 +47,9 @@ BEFORE_AGREEMENT: Final[Ranges] = {API_VERSIONS: (OLDEST_API_VERSIONS, NEWEST_AP
 
 _SIZE: Final = struct.Struct(">i")
 _REQUEST_START: Final = struct.Struct(">ihhi")
-"""The size, API key, version and correlation id."""
+"""The first fields of a request: size, API key, version and correlation id."""
 _PLAIN_HEADER: Final = struct.Struct(">ib")
-"""A header of version 1 without tagged fields."""
+"""A response header of version 1 without tagged fields."""
 
 
 def api_key(request: Message) -> int:
@@ -59,7 +59,10 @@ def api_key(request: Message) -> int:
 
 
 def first_request() -> ApiVersionsRequest:
-    """Returns the ApiVersions request. Send it in the newest version, and again in the oldest if `wants_oldest`."""
+    """Returns the ApiVersions request that begins a connection.
+
+    Send it in the newest version, and again in the oldest version if `wants_oldest` is true for the response.
+    """
     # Brokers refuse a version with a plus sign.
     return ApiVersionsRequest(client_software_name=SOFTWARE_NAME, client_software_version=__version__.replace("+", "-"))
 
@@ -104,7 +107,10 @@ def frame_request(request: Message, version: int, correlation_id: int, client_id
 
 
 def decode_response(key: int, version: int, correlation_id: int, frame: bytes | bytearray) -> Message:
-    """Decodes a frame without its size prefix. Raises DecodeError if it is not the response to this request."""
+    """Decodes a response frame whose size prefix has been removed.
+
+    Raises DecodeError if it is malformed or has another correlation id.
+    """
     if frame[:5] == _PLAIN_HEADER.pack(correlation_id, 0) and response_header_version(key, version) == 1:
         position = _PLAIN_HEADER.size  # The common case, which avoids copying a long frame.
     else:
@@ -116,7 +122,10 @@ def decode_response(key: int, version: int, correlation_id: int, frame: bytes | 
 
 
 class ExchangeCodec:
-    """`frame_request` and `decode_response` for one API, version and client, with the lookups done once."""
+    """Encodes requests and decodes responses for one API, version and client id.
+
+    It is faster than `frame_request` and `decode_response`, because it does their lookups only once.
+    """
 
     def __init__(self, key: int, version: int, client_id: str) -> None:
         self._key, self._version, self._client_id = key, version, client_id

@@ -160,8 +160,10 @@ def metadata_changed_between(low: MetadataVersion, high: MetadataVersion) -> boo
 
 
 def parse_metadata_version(text: str) -> MetadataVersion:
-    """Reads a release ("4.4", "4.4.0") or an exact version ("4.4-IV2"). The ValueError for anything else names the
-    versions that exist."""
+    """Parses a release ("4.4", "4.4.0") or an exact version ("4.4-IV2").
+
+    For anything else, raises a ValueError that lists the known versions.
+    """
     release = ".".join(text.split(".")[:2])
     for version in sorted(MetadataVersion, reverse=True):
         if text == str(version) or release in (version.release, str(version)):
@@ -186,8 +188,9 @@ class Feature(NamedTuple):
     needs_metadata_version: Mapping[int, MetadataVersion] = {}
 
     def default_level(self, metadata_version: MetadataVersion) -> int:
-        """Returns the level that a new cluster of this release finalizes: Kafka's default, capped at the served
-        level."""
+        """Returns the level that a new cluster with this metadata.version finalizes: Kafka's default, capped at the
+        level that this node serves.
+        """
         levels = [level for level, since in self.bootstrap.items() if metadata_version >= since]
         return min(max(levels, default=0), self.served)
 
@@ -222,7 +225,9 @@ def supported_features() -> dict[str, VersionRange]:
 
 
 def dependency_problem(name: str, level: int, levels: Mapping[str, int]) -> str | None:
-    """Says why `name` cannot be finalized at `level` together with the other levels. None if it can."""
+    """Returns why feature `name` cannot be finalized at `level` together with the other features' `levels`, or None if
+    it can.
+    """
     if level == 0:
         return None
     needed = FEATURES[name].needs_metadata_version.get(level, MINIMUM_METADATA_VERSION)
@@ -232,7 +237,10 @@ def dependency_problem(name: str, level: int, levels: Mapping[str, int]) -> str 
 
 
 def unserved_levels(finalized: Iterable[tuple[str, int]]) -> list[str]:
-    """Says which levels keep this node from serving the cluster, each with the command that changes it."""
+    """Returns error messages for the cluster's finalized feature levels that this node does not support.
+
+    Each message includes the command that changes the levels.
+    """
     supported = supported_features()
     served = {name: supported.get(name, DISABLED) for name, _ in finalized}
     too_low = [(name, level) for name, level in sorted(finalized) if level < served[name].min]

@@ -15,7 +15,7 @@ import msgspec
 
 
 class Versions(NamedTuple):
-    """An inclusive range; empty when `highest` is below `lowest`."""
+    """An inclusive range of message versions. It is empty if `highest` is below `lowest`."""
 
     lowest: int
     highest: int
@@ -34,11 +34,12 @@ class Versions(NamedTuple):
 
 
 class Field(msgspec.Struct, frozen=True):
-    """A field in the versions that have it; `nullable` and `tagged` are ranges within `versions`.
+    """The wire format of one message field.
 
-    `tag` makes it a tagged field, in the versions of `tagged` (all of them if not said). `ignorable` allows a sender to
-    drop a value that the version cannot carry. `key` marks what identifies an element of its array. `compact=False`
-    keeps the old length prefix in flexible versions.
+    `versions` are the message versions that have the field, and `nullable` those in which it may be null. `tag` makes
+    it a tagged field in the versions of `tagged` (by default, all). `ignorable` allows a sender to drop a value that
+    the version cannot carry. `key` marks a field that identifies an element of its array. `compact=False` keeps the old
+    length prefix in flexible versions.
     """
 
     versions: str
@@ -60,7 +61,7 @@ class Field(msgspec.Struct, frozen=True):
 
 
 class Fixed(Field, frozen=True):
-    """A value of fixed size: `CODE` is its letter for `struct`, which also checks the range when packing."""
+    """A field of fixed size. `CODE` is its format character for `struct`, which also checks the range when packing."""
 
     CODE: ClassVar[str]
     SIZE: ClassVar[int]
@@ -103,23 +104,38 @@ class Uuid128(Fixed, frozen=True):
 
 
 class String(Field, frozen=True):
-    """UTF-8 after its length: int16, or an unsigned varint of length + 1; at most 32767 bytes either way."""
+    """A UTF-8 string of at most 32767 bytes.
+
+    Its length prefix is an int16, or in flexible versions an unsigned varint of length + 1.
+    """
 
 
 class Bytes(Field, frozen=True):
-    """Raw bytes after their length: int32, or an unsigned varint of length + 1. Decoded to a copy."""
+    """A byte string, which is copied when decoded.
+
+    Its length prefix is an int32, or in flexible versions an unsigned varint of length + 1.
+    """
 
 
 class Records(Field, frozen=True):
-    """Record batches, laid out as Bytes. Decoded to a view of the data, encoded without a copy (`encode_parts`)."""
+    """A field with record batches, in the wire format of `Bytes`.
+
+    Decoding returns a view of the input, and `encode_parts` encodes it without copying.
+    """
 
 
 class Array(Field, frozen=True):
-    """Elements after their count: int32, or an unsigned varint of count + 1. `of` is the kind of primitive elements;
-    without it the elements are the structs that the annotation's list names."""
+    """An array field. Its count prefix is an int32, or in flexible versions an unsigned varint of count + 1.
+
+    `of` is the type of primitive elements. If it is None, the elements are structs of the class in the annotation's
+    `list[...]`.
+    """
 
     of: type[Field] | None = None
 
 
 class Struct(Field, frozen=True):
-    """A struct in place; where it may be null, a byte comes first: -1 for null, else 1 (in a tagged field: 0 and 1)."""
+    """A nested struct.
+
+    If it is nullable, a marker byte comes first: -1 for null and 1 otherwise (0 and 1 in a tagged field).
+    """

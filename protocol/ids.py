@@ -1,4 +1,4 @@
-"""Identities that travel in requests, records and file names.
+"""The identifiers used in requests, records and file names: UUIDs, partitions, and offsets with epochs.
 
 Topic ids, directory ids, incarnation ids and cluster ids are 16 raw bytes here, as on the wire; Kafka's text form
 (URL-safe base64 without padding, 22 characters) appears only in files and messages for people. The two reserved ids are
@@ -30,7 +30,7 @@ class TopicPartition(NamedTuple):
 
 
 def by_topic(partitions: Iterable[TopicPartition]) -> dict[str, list[int]]:
-    """Groups partitions by topic. They are sorted, so that equal sets make equal bytes."""
+    """Groups partitions by topic. The result is sorted, so that equal sets are encoded as equal bytes."""
     topics: dict[str, list[int]] = {}
     for topic, partition in sorted(partitions):
         topics.setdefault(topic, []).append(partition)
@@ -60,7 +60,10 @@ def uuid_to_string(uuid: Uuid) -> str:
 
 
 def uuid_from_string(text: str) -> Uuid:
-    """Reads Kafka's text form; ValueError when it is not one (too long, wrong alphabet, not 16 bytes)."""
+    """Parses Kafka's text form of a UUID.
+
+    Raises ValueError if the text is too long, is not base64, or does not decode to 16 bytes.
+    """
     if len(text) > 24:
         raise ValueError(f"{text[:24]!r}... is too long for an id: 16 bytes in base64 take 22 characters")
     try:
@@ -74,7 +77,7 @@ def uuid_from_string(text: str) -> Uuid:
 
 
 def derived_id(*of: object) -> Uuid:
-    """Returns a deterministic id for the inputs that otherwise looks random."""
+    """Derives a random-looking UUID from the arguments. Equal arguments always give the same UUID."""
     raw = bytearray(hashlib.sha256(repr(of).encode()).digest()[:16])
     raw[6] = raw[6] & 0x0F | 0x80  # UUID version 8 (custom) of RFC 9562
     raw[8] = raw[8] & 0x3F | 0x80

@@ -1,7 +1,7 @@
 """The topics in which a cluster keeps its own state.
 
-Patterns skip them, they may use the disk reserve, `doctor` checks their replicas, and the manual lists them: all from
-this table. Counterpart: Topic.INTERNAL_TOPICS, which has only the first three.
+This table decides which topics are skipped by name patterns, may use the disk reserve, have their replicas checked by
+`doctor`, and are listed in the manual. Counterpart: Topic.INTERNAL_TOPICS, which has only the first three.
 """
 
 from __future__ import annotations
@@ -15,14 +15,17 @@ REPLAYS_TOPIC: Final = "_barnabas_replays"
 REGISTRY_GROUP_ID: Final = "schema-registry"
 SCHEMAS_TOPIC: Final = "_schemas"
 SCHEMAS_PRODUCER_ID: Final = 1 << 62
-"""Registries share this id, and use its sequence for conditional writes. Clusters count producer ids up from 0."""
+"""The producer id that all schema registries share, so that they can use its sequence numbers for conditional writes.
+
+It is far above the ids that clusters assign, which count up from 0.
+"""
 
 
 class InternalTopic(NamedTuple):
     users: str
     replication_key: str
     loss: str
-    """What happens without its records."""
+    """A sentence that tells the user what happens if the topic's records are lost."""
     is_compacted: bool = True
 
 
@@ -55,11 +58,18 @@ INTERNAL_TOPICS: Final = {
 }
 
 COORDINATOR_TOPICS: Final = frozenset({GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC, SHARE_STATE_TOPIC})
-"""Kafka's protocol marks only these as internal: lists omit them, and clients cannot write to them."""
+"""The topics that Kafka's protocol marks as internal. Topic lists omit them, and clients cannot write to them."""
 FIXED_SIZE_TOPICS: Final = COORDINATOR_TOPICS | {REMOTE_LOG_METADATA_TOPIC}
-"""A record's partition is a hash modulo the number of partitions. Apache Kafka lets that number grow nevertheless."""
+"""The internal topics whose partition count must never change, because a record's partition is a hash modulo that
+count.
+
+Apache Kafka allows the change nevertheless.
+"""
 
 
 def is_hidden_from(pattern: str, topic: str) -> bool:
-    """Whether a pattern skips the topic: an internal one matches only a pattern that begins with its underscores."""
+    """Whether a name pattern skips this topic.
+
+    An internal topic is skipped unless the pattern begins with the topic's leading underscores.
+    """
     return topic in INTERNAL_TOPICS and not pattern.startswith(topic[: len(topic) - len(topic.lstrip("_"))])

@@ -9,7 +9,10 @@ from ipaddress import IPv4Network, IPv6Address, IPv6Network, ip_address, ip_netw
 
 @lru_cache(maxsize=1000)
 def java_address(host: str) -> str:
-    """Returns the address, with all eight groups for IPv6. Other text is returned unchanged."""
+    """Formats an IP address as Java does, with all eight groups for IPv6.
+
+    Text that is not an IP address is returned unchanged.
+    """
     try:
         address = ip_address(host.partition("%")[0])
     except ValueError:
@@ -23,7 +26,7 @@ def java_address(host: str) -> str:
 
 @lru_cache(maxsize=1000)
 def parse_network(host: str) -> IPv4Network | IPv6Network:
-    """Raises ValueError. Leading zeros are ignored, as in Java."""
+    """Parses a network in CIDR notation, or raises ValueError. Leading zeros are ignored, as in Java."""
     address, _, length = host.partition("/")
     if not re.fullmatch(r"[0-9]{1,3}", length):
         raise ValueError(f"{length!r} is not a valid prefix length")

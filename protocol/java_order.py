@@ -1,4 +1,5 @@
-"""The iteration order of Java's HashMap, for where Kafka's tools print in that order or take the first entry.
+"""Reproduces the iteration order of Java's HashMap, because Kafka's tools sometimes print in that order or take the
+first entry.
 
 Scripts compare such output, for example a topic's settings, with earlier output.
 """

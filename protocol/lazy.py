@@ -9,7 +9,10 @@ from protocol.schema import Message
 
 
 class LazyClasses(Mapping[int, type[Message]]):
-    """Maps keys to classes; made from `{key: "module:Class"}`."""
+    """A mapping from keys to message classes that imports each class on first use.
+
+    It is built from `{key: "module:Class"}`.
+    """
 
     def __init__(self, places: Mapping[int, str]) -> None:
         self._places = places

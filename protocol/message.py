@@ -20,7 +20,9 @@ Kind: TypeAlias = Literal["request", "response", "header", "data", "metadata", "
 
 
 class EncodeError(ValueError):
-    """A message that its sender must not send: a value out of range, or null where the version does not allow it."""
+    """Raised when a message cannot be encoded: a value is out of range, or is null where the version does
+    not allow it.
+    """
 
 
 class UnsupportedVersionError(EncodeError):
@@ -90,8 +92,9 @@ def coordinator_value(*, key: int, versions: str, flexible: str) -> MessageSpec:
 class Message(msgspec.Struct, kw_only=True, gc=False):
     """Base of every message and of every struct inside one.
 
-    Build messages by keyword; only codecs and fast paths pass fields by position. `gc=False`: messages are trees, so
-    counting references is enough. `unknown_tagged_fields` keeps a newer peer's fields, which are encoded again.
+    Build messages by keyword; only codecs and fast paths pass fields by position. The cyclic garbage collector is off
+    (`gc=False`), because messages are trees. `unknown_tagged_fields` keeps a newer peer's fields, which are written
+    back when the message is encoded.
     """
 
     SPEC: ClassVar[MessageSpec]
@@ -100,10 +103,15 @@ class Message(msgspec.Struct, kw_only=True, gc=False):
 
 
 Encoder: TypeAlias = Callable[[Any, list[Buffer], list[int]], None]
-"""`encoder(message, parts, cuts)` appends to both lists: `cuts` are the indexes of parts that are better not copied."""
+"""A generated encoder, called as `encoder(message, parts, cuts)`.
+
+It appends the encoded pieces to `parts`, and appends to `cuts` the indexes of the pieces that should not be copied.
+"""
 
 EncoderInSteps: TypeAlias = Callable[[Any, list[Buffer], list[int]], Iterator[None]]
-"""Like `Encoder`, but yields after each list element, for large messages."""
+"""An `Encoder` that is a generator and yields after each list element, so that a large message does not block the event
+loop.
+"""
 
 
 class Decoder(NamedTuple):
@@ -112,4 +120,4 @@ class Decoder(NamedTuple):
 
 
 DecoderInSteps: TypeAlias = Callable[[Any, int], Generator[None, None, tuple[Any, int]]]
-"""Like a `Decoder`'s function, but yields after each list element."""
+"""A generated decoder that yields after each list element, and finally returns the message and its end position."""

@@ -44,4 +44,7 @@ OPERATIONS: Final = {
 ALL_OPERATIONS: Final = {
     resource: sum(1 << operation for operation in operations) for resource, operations in OPERATIONS.items()
 }
-"""The authorized operations when there is no authorizer."""
+"""The bit field of all operations for each resource type.
+
+Responses report these as the authorized operations when there is no authorizer.
+"""

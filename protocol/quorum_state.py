@@ -54,7 +54,10 @@ def _fields_v1(state: QuorumStateData) -> dict[str, Any]:
 
 
 def decode_quorum_state(data: bytes) -> tuple[QuorumStateData, int]:
-    """The state and the version it was written in; DecodeError when the file holds anything else."""
+    """Parses a quorum-state file, and returns the state and the file's version.
+
+    Raises DecodeError if it is malformed.
+    """
     try:
         fields = json.loads(data)
     except ValueError:  # invalid JSON or UTF-8

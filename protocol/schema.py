@@ -1,4 +1,4 @@
-"""Messages: the annotation is the schema.
+"""Declares, encodes and decodes messages. The annotations of a message class are its schema:
 
     class HeartbeatResponse(Message):
         SPEC: ClassVar = response(key=12, versions="0-4", flexible="4+")
@@ -6,9 +6,9 @@
         throttle_time_ms: Annotated[int, Int32("1+", ignorable=True)] = 0
         error_code: Annotated[int, Int16("0+")] = 0
 
-One class serves all versions of a message. Its fields stand in the order of the wire, with Kafka's names in snake_case
-and Kafka's defaults, so that a caller builds a message by keyword from the fields it cares about. Structs inside a
-message are classes nested in it, one level deep, under Kafka's names.
+One class serves all versions of a message. Its fields are in wire order, with Kafka's names in snake_case and Kafka's
+defaults, so that a caller builds a message by keyword from the fields it cares about. Structs inside a message are
+classes nested in it, one level deep, under Kafka's names.
 
 Nothing is compiled at import. The first use of a (class, version) resolves the annotations and builds a table for the C
 extension (`protocol.tables`). Unusual and very large messages, and all messages without the extension, go through
@@ -123,11 +123,14 @@ JOINED_AT_ONCE: Final = 1000
 """The number of pieces joined per step; a long message may have hundreds of thousands."""
 BYTES_AT_ONCE: Final = 64 * 1024
 ELEMENTS_AT_ONCE: Final = 5000
-"""The most that the C extension encodes and decodes in one step. Either takes less than a millisecond."""
+"""The most array elements that the C extension decodes in one step; `BYTES_AT_ONCE` is the limit for encoding.
+
+Either step takes less than a millisecond.
+"""
 MESSAGE_BYTES_MAX: Final = 2**31 - 1
 
 TABLES: Final[dict[type[Message], dict[int, Table]]] = {}
-"""The tables that were built so far, by class and version."""
+"""The C extension's codec tables that have been built so far, by message class and version."""
 _encoders: Final[dict[tuple[type[Message], int], Encoder]] = {}
 _decoders: Final[dict[tuple[type[Message], int], Decoder]] = {}
 _encoders_in_steps: Final[dict[tuple[type[Message], int], EncoderInSteps]] = {}
@@ -146,7 +149,7 @@ def encoder_of(cls: type[Message], version: int) -> Encoder:
 
 
 def table_of(cls: type[Message], version: int) -> Table | None:
-    """Returns the table for the C extension, or None if the extension is missing."""
+    """Returns the C extension's codec table for a message version, or None if the extension is missing."""
     try:
         return TABLES[cls][version]
     except KeyError:
@@ -201,7 +204,10 @@ def encode(message: Message, version: int) -> bytes:
 
 
 def encode_parts(message: Message, version: int) -> list[Buffer]:
-    """As `encode`, in pieces that follow one another: large values of records fields stay the buffers they were."""
+    """Encodes a message as a list of consecutive buffers.
+
+    Large values of records fields are included without being copied.
+    """
     table = table_of(type(message), version)
     if table is not None and (encoded := native.encode_message(table, message, UNCOPIED_BYTES_MIN)) is not None:
         return [encoded]
@@ -232,8 +238,11 @@ def join_parts(parts: list[Buffer], cuts: list[int]) -> list[Buffer]:
 
 
 def decode(cls: type[M], version: int, data: Buffer, position: int = 0, *, exact: bool = False) -> M:
-    """Returns the message at `position`. Trailing bytes are ignored, as Kafka does for requests and responses. With
-    `exact` they raise DecodeError, as for Kafka's metadata records."""
+    """Decodes the message at `position`.
+
+    Trailing bytes are ignored, as Kafka does for requests and responses. With `exact` they raise DecodeError, as for
+    Kafka's metadata records.
+    """
     message, end = decode_prefix(cls, version, data, position)
     if exact and end != len(data):
         raise DecodeError(f"{len(data) - end} bytes follow a {cls.__name__} of version {version}")
@@ -241,7 +250,7 @@ def decode(cls: type[M], version: int, data: Buffer, position: int = 0, *, exact
 
 
 def decode_prefix(cls: type[M], version: int, data: Buffer, position: int) -> tuple[M, int]:
-    """The message that begins at `position`, and the position after it."""
+    """Decodes the message that begins at `position`, and returns it with the position after it."""
     function, wants_view = decoder_of(cls, version)
     if wants_view:
         if type(data) is not memoryview:
@@ -256,7 +265,7 @@ def decode_prefix(cls: type[M], version: int, data: Buffer, position: int) -> tu
 
 
 def encode_in_steps(message: Message, version: int, parts: list[Buffer]) -> Iterator[None]:
-    """Adds the encoded message to `parts`. For a large message, it yields after each list element."""
+    """Encodes a message into `parts`, as a generator that yields after each list element of a large message."""
     cls = type(message)
     table = table_of(cls, version)
     if table is not None and (encoded := native.encode_message(table, message, BYTES_AT_ONCE)) is not None:
@@ -279,7 +288,10 @@ def encode_in_steps(message: Message, version: int, parts: list[Buffer]) -> Iter
 
 
 def decode_in_steps(cls: type[M], version: int, data: Buffer, position: int = 0) -> Generator[None, None, M]:
-    """Returns the message at `position`. For a large message, it yields after each list element."""
+    """Decodes the message at `position`, as a generator that yields after each list element of a large message.
+
+    The generator's return value is the message.
+    """
     message: M
     data = memoryview(data) if decoder_of(cls, version).wants_view else bytes(data)
     table = table_of(cls, version)

@@ -19,17 +19,20 @@ if TYPE_CHECKING:
     from protocol.native._native import Table
 
 ERROR_CODE: Final = "error_code"
-"""The name of the fields that metrics count: in a response, and in the elements of its arrays at any depth."""
+"""The name of the response fields that the error metrics count, at the top level and in array elements at any depth."""
 
 
 class ValueType(IntEnum):
-    """The numbers are shared with table.c, like those of `Presence`."""
+    """The type of a field in a codec table. The numbers must match those in table.c, as must those of `Presence`."""
 
     BOOL, SIGNED, UNSIGNED, FLOAT, UUID, STRING, BYTES, RECORDS, STRUCT = range(9)
 
 
 class Presence(IntEnum):
-    """Where a version has a field. An ABSENT one must have its default value, and an IGNORED one may have any."""
+    """How a field appears in one version of a message.
+
+    An ABSENT field must have its default value, and an IGNORED field may have any value.
+    """
 
     IN_PLACE, TAGGED, ABSENT, IGNORED, UNKNOWN_TAGS = range(5)
 
@@ -40,7 +43,7 @@ class Row(NamedTuple):
     element: Table | None = None
     presence: Presence = Presence.ABSENT
     type: ValueType = ValueType.BYTES
-    """The type of the elements, if the field is an array."""
+    """The field's type, or the type of its elements if it is an array."""
     size: int = 0
     tag: int = 0
     is_array: bool = False

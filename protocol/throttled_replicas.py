@@ -19,7 +19,10 @@ FOLLOWER_REPLICAS: Final = "follower.replication.throttled.replicas"
 REPLICAS: Final = (LEADER_REPLICAS, FOLLOWER_REPLICAS)
 MARK: Final = "0:2147483647"
 KEEPS_RATES: Final = "2147483647:"
-"""Followed by the id of a broker."""
+"""The prefix of a list entry which says that a broker's throttle rates were set by a user and must be kept.
+
+The broker's id follows.
+"""
 DIRECTORY_RATE: Final = "replica.alter.log.dirs.io.max.bytes.per.second"
 
 
@@ -29,7 +32,7 @@ class ThrottledReplicas(NamedTuple):
 
     @classmethod
     def of(cls, settings: Mapping[str, str]) -> ThrottledReplicas:
-        """Returns the lists in the settings of a topic."""
+        """Reads the lists of throttled replicas from a topic's settings."""
         return cls(*(frozenset(filter(None, settings.get(key, "").split(","))) for key in REPLICAS))
 
     @property
@@ -38,6 +41,9 @@ class ThrottledReplicas(NamedTuple):
 
     @property
     def brokers(self) -> set[int]:
-        """The listed brokers whose rates belong to the lists; empty if the lists apply to all."""
+        """The ids of the listed brokers, except those whose throttle rates a user has set.
+
+        Empty if the lists are wildcards.
+        """
         named = (pair.partition(":")[2] for pair in (self.leaders | self.followers) - {MARK})
         return {int(broker) for broker in named if broker.isdecimal() and KEEPS_RATES + broker not in self.leaders}

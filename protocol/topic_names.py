@@ -22,7 +22,10 @@ _LEGAL = re.compile(r"[a-zA-Z0-9._-]+")
 
 
 def topic_name_problem(name: str) -> str | None:
-    """Why a topic cannot have this name, or None. It begins like Kafka's message, which programs look for."""
+    """Returns why a topic cannot have this name, or None if it can.
+
+    The text begins like Kafka's message, which programs look for.
+    """
     if not name:
         reason = "it is empty"
     elif name in (".", ".."):

@@ -19,8 +19,11 @@ def encode_versioned(message: Message, version: int) -> bytes:
 
 
 def decode_versioned(cls: type[M], data: Buffer, *, allow_newer: bool = False) -> tuple[M, int]:
-    """The message and its version. With `allow_newer`, one of a version not known here is read as the highest known,
-    and what follows is left alone: new fields of the consumer protocol come at the end, and Kafka reads it so."""
+    """Decodes a message with an int16 version prefix, and returns it with its version.
+
+    With `allow_newer`, an unknown higher version is decoded as the highest known version, and trailing bytes are
+    ignored. Kafka does the same for the consumer protocol, whose new fields come at the end.
+    """
     try:
         version: int = _INT16.unpack_from(data)[0]
     except struct.error:

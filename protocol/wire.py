@@ -1,8 +1,8 @@
-"""Integers of variable length, the only primitive of the wire that `struct` does not know.
+"""Encodes and decodes varints, the only wire primitive that Python's `struct` does not support.
 
 Unsigned varints (lengths and tags of flexible versions, metadata frames) carry 7 bits a byte, least significant first;
-signed ones (fields of records) are zig-zag coded before. Kafka's counterpart is `ByteUtils`. A value may take 5 bytes
-(32 bits) or 10 bytes (64 bits), never more: what runs on longer, or off the end of the data, is a DecodeError.
+signed ones (fields of records) are zig-zag encoded first. Kafka's counterpart is `ByteUtils`. A value may take 5 bytes
+(32 bits) or 10 bytes (64 bits), never more: a longer or truncated varint raises DecodeError.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ def encode_unsigned_varint(value: int) -> bytes:
 
 
 def decode_unsigned_varint(data: Buffer, position: int) -> tuple[int, int]:
-    """An unsigned number of at most 32 bits, and the position after it."""
+    """Decodes an unsigned varint of at most 32 bits, and returns it with the position after it."""
     try:
         first = data[position]
     except IndexError:
@@ -48,12 +48,14 @@ def decode_unsigned_varint(data: Buffer, position: int) -> tuple[int, int]:
 
 
 def continue_unsigned_varint(data: Buffer, position: int, first: int) -> tuple[int, int]:
-    """As `decode_unsigned_varint`, for a caller that has taken the first byte and saw that more must follow."""
+    """Finishes decoding an unsigned varint whose first byte, `first`, the caller has read and found to have the
+    continuation bit.
+    """
     return _continue(data, position, first, 5, _UINT32_MAX)
 
 
 def decode_unsigned_varlong(data: Buffer, position: int) -> tuple[int, int]:
-    """An unsigned number of at most 64 bits, and the position after it."""
+    """Decodes an unsigned varint of at most 64 bits, and returns it with the position after it."""
     try:
         first = data[position]
     except IndexError:
@@ -80,17 +82,20 @@ def _continue(data: Buffer, position: int, first: int, bytes_max: int, value_max
 
 
 def encode_varint(value: int) -> bytes:
-    """A signed number of at most 64 bits, zig-zag coded; the same bytes serve Kafka's varint and varlong."""
+    """Encodes a signed number of at most 64 bits as a zig-zag varint.
+
+    Kafka's varint and varlong share this encoding.
+    """
     return encode_unsigned_varint(value << 1 if value >= 0 else (-value << 1) - 1)
 
 
 def decode_varint(data: Buffer, position: int) -> tuple[int, int]:
-    """A signed number of at most 32 bits, and the position after it."""
+    """Decodes a signed varint of at most 32 bits, and returns it with the position after it."""
     raw, position = decode_unsigned_varint(data, position)
     return (raw >> 1) ^ -(raw & 1), position
 
 
 def decode_varlong(data: Buffer, position: int) -> tuple[int, int]:
-    """A signed number of at most 64 bits, and the position after it."""
+    """Decodes a signed varint of at most 64 bits, and returns it with the position after it."""
     raw, position = decode_unsigned_varlong(data, position)
     return (raw >> 1) ^ -(raw & 1), position

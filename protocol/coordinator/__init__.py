@@ -1,1 +1,4 @@
-"""Records of the coordinators' internal topics: definitions by coordinator, and `serde` for their bytes."""
+"""The record formats of the coordinators' internal topics, with a module for each kind of group or coordinator.
+
+Start with `serde.py`, which encodes and decodes them.
+"""

@@ -1,6 +1,6 @@
 """Records of `__consumer_offsets`: committed offsets, classic groups, and consumer groups (KIP-848).
 
-Both kinds of LegacyOffsetCommit and OffsetCommit keys name the same thing; the values written today are
+LegacyOffsetCommitKey and OffsetCommitKey both identify a committed offset. New values are always written as
 OffsetCommitValue.
 """
 

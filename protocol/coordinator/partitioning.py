@@ -18,7 +18,7 @@ _CACHED_LENGTH_MAX: Final = 256
 
 
 def java_string_hash(text: str) -> int:
-    """Returns String.hashCode, a signed 32-bit number that is made of UTF-16 code units."""
+    """Returns Java's String.hashCode of the text: a signed 32-bit hash of its UTF-16 code units."""
     value = 0
     if text.isascii() and len(text) <= len(_POWERS_OF_31):
         value = sum(map(mul, text.encode()[::-1], _POWERS_OF_31)) & 0xFFFFFFFF
@@ -30,19 +30,22 @@ def java_string_hash(text: str) -> int:
 
 
 _cached_hash: Final = lru_cache(maxsize=2048)(java_string_hash)
-"""Every request to a coordinator needs the hash of its id."""
+"""`java_string_hash` with a cache, because every request to a coordinator needs the hash of its id."""
 
 
 def partition_for(key: str, partitions: int) -> int:
-    """Returns the partition of a key. It uses the absolute value of the hash, which differs from its low 31 bits if the
-    hash is negative."""
+    """Returns the partition of an internal topic that owns a group id or transactional id.
+
+    As in Kafka, this uses the absolute value of the hash, not its low 31 bits.
+    """
     value = _cached_hash(key) if len(key) <= _CACHED_LENGTH_MAX else java_string_hash(key)
     return 0 if value == _INT32_MIN else abs(value) % partitions
 
 
 def table_position(key: str) -> int:
-    """Returns a number that sorts ids as the tables of Kafka's coordinators hold them (TimelineHashMap).
+    """Returns a sort key that orders ids as Kafka's coordinators iterate over them (TimelineHashMap).
 
-    A table takes the highest bits of this number for the slot, so the order of slots is the same at every size. Within
-    one slot Kafka's order may differ."""
+    That map picks the slot from the highest bits of this number, so the order of slots is the same at every map size.
+    Within one slot, Kafka's order may differ.
+    """
     return java_string_hash(key) * _FIBONACCI % 2**64

@@ -1,4 +1,4 @@
-"""Records of the coordinators' topics as bytes.
+"""Encodes and decodes the records of the coordinators' internal topics.
 
     key      record type int16 | body in version 0
     value    version int16 | body            a missing value deletes the key (a tombstone)
@@ -36,7 +36,10 @@ class UnknownRecordVersionError(DecodeError):
 
 
 class CoordinatorRecord(NamedTuple):
-    """A decoded record; `value` is None for a tombstone, whose `value_version` says nothing."""
+    """A decoded record of a coordinator's topic.
+
+    For a tombstone, `value` is None and `value_version` is meaningless.
+    """
 
     key: Message
     value: Message | None
@@ -44,7 +47,7 @@ class CoordinatorRecord(NamedTuple):
 
 
 class RecordTypes(NamedTuple):
-    """The records of one topic, by record type."""
+    """The key and value classes of one internal topic, by record type."""
 
     keys: LazyClasses
     values: LazyClasses
@@ -56,7 +59,7 @@ class RecordTypes(NamedTuple):
         return decode(self.keys[record_type], _KEY_VERSION, data, _INT16.size)
 
     def decode_value(self, record_type: int, data: Buffer) -> tuple[Message, int]:
-        """The value that belongs to a key of `record_type`, and its version."""
+        """Decodes a record value whose key has the type `record_type`. Returns the value and its version."""
         version = _read_int16(data, "value")
         cls = self.values[record_type]
         if not cls.SPEC.versions.covers(version):

@@ -1,4 +1,7 @@
-"""The state of a broker's cluster file. A broker returns it to a DescribeConfigs request for only this key."""
+"""Whether a broker has applied its cluster file.
+
+A broker returns this status if a DescribeConfigs request names only `APPLY_STATUS_KEY`.
+"""
 
 from __future__ import annotations
 
@@ -11,12 +14,12 @@ APPLY_STATUS_KEY: Final = "barnabas.apply.status"
 
 
 class ApplyState(StrEnum):
-    """In order of increasing severity."""
+    """How far a cluster file has been applied. The values are in order of increasing severity."""
 
     APPLIED = "applied"
     PENDING = "pending"
     WITHHELD = "withheld"
-    """The rest of the file is applied."""
+    """Some changes in the cluster file were withheld; the rest of the file is applied."""
     FAILED = "failed"
 
     @property
@@ -28,9 +31,9 @@ class ApplyStatus(msgspec.Struct, frozen=True, kw_only=True):
     broker: int
     state: ApplyState
     age_ms: int = 0
-    """How long it has been in this state."""
+    """How long the cluster file has been in its current state."""
     is_new_cluster: bool = False
-    """Whether a new cluster is still waiting for the file."""
+    """Whether the cluster is new, and is still waiting for the cluster file to be applied."""
     file: str = ""
-    """This field and the next are only for users who may read the broker's settings."""
+    """The path of the cluster file. Like `reason`, it is shown only to users who may read the broker's settings."""
     reason: str = ""

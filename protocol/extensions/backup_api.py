@@ -1,8 +1,9 @@
 """BarnabasBackup: the only API that is not Apache Kafka's. It is named after its first use.
 
-On a broker's listener, a call is a tagged struct in MessagePack, and `broker/api/handlers/barnabas_backup.py` chooses
-the handler by its tag. A broker advertises the API only to the client ids in `protocol/apis.py`. On a controller's
-listener, call and reply are the generation of their sender (`broker/network/generations.py`).
+On a broker's listener, a request carries a call, which is a tagged struct in MessagePack, and
+`broker/api/handlers/barnabas_backup.py` chooses the handler by its tag. A broker advertises the API only to the client
+ids in `protocol/apis.py`. On a controller's listener, the request and the response each carry their sender's restore
+generation (`broker/network/generations.py`).
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ class _Tagged(msgspec.Struct):
 
 
 def read_call_tag(call: bytes) -> str:
-    """Returns the tag of a call, or an empty string if it has none."""
+    """Returns the type tag of a MessagePack-encoded call of the private API, or an empty string if it has none."""
     try:
         return msgspec.msgpack.decode(call, type=_Tagged).type
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):

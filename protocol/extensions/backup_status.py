@@ -5,10 +5,13 @@ from typing import Final
 
 BACKUP_STATUS_PREFIX: Final = "barnabas.backup.status."
 SHARED_DISK_KEY: Final = "barnabas.backup.status.shared.disk"
-"""A log directory of this broker that is on the same disk as the backup. The entry is absent if none is known."""
+"""The DescribeConfigs key whose value is a log directory of this broker that shares a disk with the backup.
+
+The entry is absent if no such directory is known.
+"""
 
 
 class BackupReason(StrEnum):
-    """The beginnings of those reasons for a state that tools recognize."""
+    """Prefixes of the backup status's `reason` text that tools recognize."""
 
     AWAITS_CHOSEN_RECORDS = "it may still lack the chosen replica's records of"

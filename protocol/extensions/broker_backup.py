@@ -1,8 +1,14 @@
-"""The entries of the backup's status that describe the responding broker. All others are the coordinator's."""
+"""The keys of the backup status that describe the responding broker itself.
+
+All other keys describe the backup coordinator.
+"""
 
 from typing import Final
 
 SECRET_ID_KEY: Final = "barnabas.backup.status.secret.id"
-"""The id of the broker's secret, which does not reveal it. Empty without encryption."""
+"""The DescribeConfigs key for the id of the broker's backup secret.
+
+The id does not reveal the secret, and is empty if the backup is not encrypted.
+"""
 UPLOADED_BYTES_KEY: Final = "barnabas.backup.status.uploaded.bytes"
-"""Counts since the broker's start."""
+"""The DescribeConfigs key for the bytes that the broker has uploaded to the backup since it started."""

@@ -1,4 +1,5 @@
-"""The tag of DescribeProducers with which a follower learns which of its leader's sequence numbers are certain.
+"""A tagged field of DescribeProducers that tells a follower which producers' last sequence numbers its leader knows for
+certain.
 
 Kafka's response lists the last batch that the leader has of each producer. If the leader is itself a new copy of a
 compacted log, the producer may have written a later one. A follower therefore sets `Tag.CERTAIN_SEQUENCES` in its
@@ -15,15 +16,22 @@ from protocol.messages.describe_producers import DescribeProducersResponse
 
 class CertainSequences(msgspec.Struct, frozen=True, array_like=True):
     leader_epoch: int
-    """The epoch in which the sender leads the partition."""
+    """The leader epoch of the broker that sends the response."""
     uncertain_ids: list[int]
-    """The listed producers that may have written a later batch. The sequences of all others are certain."""
+    """The ids of the listed producers that may have written a later batch than the response shows.
+
+    The sequences of all other producers are certain.
+    """
 
 
 def read_certain_sequences(
     result: DescribeProducersResponse.PartitionResponse, leader_epoch: int
 ) -> dict[int, tuple[int, int]]:
-    """Returns the epochs and last sequences, by producer id, that the leader of this leader epoch is certain of."""
+    """Returns the producer epoch and last sequence, by producer id, of each producer whose sequence the leader knows
+    for certain.
+
+    The result is empty if the response lacks the tag or is from another leader epoch.
+    """
     tag = decode_tag(result, Tag.CERTAIN_SEQUENCES, CertainSequences)
     if tag is None or tag.leader_epoch != leader_epoch:
         return {}

@@ -1,4 +1,7 @@
-"""How applications reach a generated broker, as an entry of DescribeConfigs that must be named."""
+"""How applications connect to a broker that `barnabas init` has set up.
+
+A broker returns this status only if a DescribeConfigs request names its key.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +10,7 @@ from typing import Final
 import msgspec
 
 CLIENT_ACCESS_KEY: Final = "barnabas.access.status"
-"""A `ClientAccess` in JSON."""
+"""The DescribeConfigs key whose value is a `ClientAccess` in JSON."""
 CLIENTS_LISTENER: Final = "CLIENTS"
 
 
@@ -16,9 +19,12 @@ class ClientListener(msgspec.Struct, frozen=True):
     port: int
     bound_port: int
     issuers: tuple[str, ...] = ()
-    """The trusted CAs that its certificate chain names, in PEM. `barnabas client` gives them to applications."""
+    """The trusted CAs that the listener's certificate chain names, in PEM.
+
+    `barnabas client` gives them to applications.
+    """
     checks_host: bool = True
-    """False if the owner has turned off the verification of host names."""
+    """Whether clients should verify the listener's host name. False if the operator has turned that off."""
     takes_passwords: bool = True
     """Whether TLS and a password for SCRAM-SHA-512 are still enough to log in."""
 
@@ -27,12 +33,14 @@ class RegistryStatus(msgspec.Struct, frozen=True):
     port: int
     has_tls: bool = True
     is_customized: bool = False
-    """Whether its certificate or interface is not the node's own, or it wants certificates from its clients."""
+    """Whether the schema registry has a different certificate or interface than its node, or requires client
+    certificates.
+    """
     is_running: bool = False
     is_failing: bool = False
-    """Whether its last health check or its last process has failed."""
+    """Whether the schema registry's last health check or its last process has failed."""
     checked_ago_s: float | None = None
-    """The age of the last health check by anyone."""
+    """The seconds since the schema registry's last health check, whoever requested it."""
 
 
 class ClientAccess(msgspec.Struct, frozen=True):

@@ -1,6 +1,7 @@
-"""The ids of the registered controllers, as JSON. In DescribeQuorum, one without a vote looks like a broker.
+"""A DescribeConfigs key for the ids of the registered controllers, as JSON.
 
-A broker returns them to a DescribeConfigs request that names this key.
+DescribeQuorum cannot provide them, because a controller that is not a voter looks like a broker there. A broker returns
+the entry only if the request names this key.
 """
 
 from typing import Final

@@ -1,9 +1,15 @@
-"""A broker's rules for dead letter topics, which an application must know but may not read with Kafka's requests."""
+"""A DescribeConfigs key for a broker's dead letter topic settings.
+
+Applications need these settings, but usually lack the permission to read them with Kafka's requests.
+"""
 
 from __future__ import annotations
 
 from typing import Final
 
 DEAD_LETTER_RULES_KEY: Final = "barnabas.dead.letter.rules"
-"""As the only key of DescribeConfigs for a broker, it returns the settings for the prefix and the creation of dead
-letter topics. That needs no ACL."""
+"""The DescribeConfigs key that returns the broker's settings for the prefix and the automatic creation of dead letter
+topics.
+
+It must be the only key in the request, and needs no ACL.
+"""

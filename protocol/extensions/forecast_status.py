@@ -1,4 +1,7 @@
-"""When a broker's certificates expire and its disks fill, as an entry of DescribeConfigs that must be named."""
+"""A broker's forecast of when its certificates expire and its disks fill up.
+
+A broker returns this status only if a DescribeConfigs request names its key.
+"""
 
 from __future__ import annotations
 
@@ -7,12 +10,16 @@ from typing import Final
 import msgspec
 
 FORECAST_STATUS_KEY: Final = "barnabas.forecast.status"
-"""A `ForecastStatus` in JSON."""
+"""The DescribeConfigs key whose value is a `ForecastStatus` in JSON."""
 EXPIRES_SOON_MS: Final = 30 * 86_400_000
 
 
 def choose_warning_ms(lifetime_ms: int | None) -> int:
-    """Returns how long before its end a certificate is a problem. ACME clients renew one when a third is left."""
+    """Returns how long before a certificate's expiry the warning begins: 30 days, or a fifth of its lifetime if that is
+    shorter.
+
+    ACME clients renew when a third is left, so a working renewal causes no warning.
+    """
     return EXPIRES_SOON_MS if lifetime_ms is None else min(EXPIRES_SOON_MS, lifetime_ms // 5)
 
 
@@ -24,11 +31,14 @@ class CertificateExpiry(msgspec.Struct, frozen=True):
 
     @property
     def overdue_ms(self) -> int:
-        """When it should have been renewed."""
+        """The time by which the certificate should have been renewed."""
         return self.expires_ms - choose_warning_ms(self.lifetime_ms)
 
 
 class ForecastStatus(msgspec.Struct, frozen=True):
     certificates: list[CertificateExpiry] = []
     full_in_s: dict[str, float | None] = {}
-    """The directories that have a day of samples. None means that the disk will not fill."""
+    """The seconds until each log directory's disk is full, or None if it is not filling up.
+
+    Directories with less than a day of samples are omitted.
+    """

@@ -1,4 +1,4 @@
-"""The ids of a broker's full log directories, one after the other, as a tagged field of its heartbeat."""
+"""A tagged field of BrokerHeartbeat that lists the ids of the broker's full log directories."""
 
 from __future__ import annotations
 

@@ -5,4 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 GATEWAY_ERROR_KEY: Final = "barnabas.gateway.status.error"
-"""Why a service whose port is set is not served. Otherwise there is no such entry."""
+"""The DescribeConfigs key that says why a configured HTTP service is not running.
+
+The entry is absent if there is no such problem.
+"""

@@ -1,7 +1,7 @@
-"""Groups whose records wait too long, as tagged fields of ListGroups.
+"""Tagged fields of ListGroups that report the groups whose unread records have waited too long.
 
-A request with a `LagQuery` in the tag GROUP_BACKLOGS gets a list of `Backlog` in that tag. With WATCHED_GROUPS, a
-coordinator gives another broker a copy of its `WatchedShards`.
+If a request has a `LagQuery` in the tag GROUP_BACKLOGS, the response has a list of `Backlog` in the same tag. A
+coordinator uses the tag WATCHED_GROUPS to give another broker a copy of its `WatchedShards`.
 """
 
 from __future__ import annotations
@@ -12,11 +12,18 @@ from typing import Final
 import msgspec
 
 LIMIT_KEY: Final = "barnabas.lag.stuck.ms"
-"""A key of brokers, which a group can override."""
+"""The setting that limits how long a group's unread records may wait.
+
+It is a broker setting that a group can override.
+"""
 
 
 class BacklogKind(StrEnum):
-    """The values are kinds of findings. Of two partitions, the one with the later value describes the group."""
+    """Why a group's unread records have waited too long.
+
+    The values are kinds of `doctor` findings. If a group's partitions differ, the value listed last describes the
+    group.
+    """
 
     UNDECIDED = "undecided"
     """The coordinator has too few samples to rule out a problem."""
@@ -39,16 +46,20 @@ class Backlog(msgspec.Struct, frozen=True):
 
 
 class Stall(msgspec.Struct, frozen=True):
-    """A record has waited at this offset for longer than the limit."""
+    """An offset at which a group's next record has waited for longer than the limit."""
 
     offset: int
     has_commit: bool
     found_ms: int
     waited_s: float
-    """The wait at `found_ms`."""
+    """How long the record had waited at `found_ms`, when the stall was detected."""
 
     def measure_wait_s(self, now_ms: int) -> float:
-        """A clock that is behind, on another machine or after a reboot, must not end the problem."""
+        """Returns how long the record has waited by `now_ms`.
+
+        The result is never below `waited_s`, so that a clock that is behind (on another machine, or after a reboot)
+        does not clear the problem.
+        """
         return self.waited_s + max(0, now_ms - self.found_ms) / 1000
 
 
@@ -56,12 +67,14 @@ class WatchedTopic(msgspec.Struct, frozen=True, omit_defaults=True):
     topic_id: str
     is_steady: bool = False
     stalls: dict[int, Stall] = {}
-    """By partition."""
+    """The group's stalls in this topic, by partition."""
     has_own_members: bool = False
-    """Whether only some members have long subscribed to the topic, as when two services share the group."""
+    """Whether, for a long time, only some of the group's members have subscribed to the topic, as when two services
+    share one group id.
+    """
 
 
 WatchedGroup = dict[str, WatchedTopic]
-"""By the topic's name."""
+"""The lag monitor's state for one group, by topic name."""
 WatchedShards = dict[int, dict[str, WatchedGroup]]
-"""By the partition of `__consumer_offsets`, and the group's id."""
+"""The lag monitor's state for all groups, by partition of `__consumer_offsets` and then by group id."""

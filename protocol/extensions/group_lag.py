@@ -1,4 +1,7 @@
-"""Lag in time, as a tagged field of ListGroups. The request has a `LagQuery`, and the response a list of `GroupLag`."""
+"""A tagged field of ListGroups that reports consumer lag as time.
+
+The request carries a `LagQuery`, and the response a list of `GroupLag`.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +11,10 @@ import msgspec
 
 
 class Progress(StrEnum):
-    """Of two partitions, the one with the later value describes the group."""
+    """Whether a group keeps up with its input.
+
+    If a group's partitions differ, the value listed last describes the group.
+    """
 
     NO_MEMBERS = "no members"
     KEEPING_UP = "keeping up"
@@ -19,21 +25,21 @@ class Progress(StrEnum):
 
     @classmethod
     def _missing_(cls, value: object) -> Progress:
-        """A value of a later release must not hide the group's other figures."""
+        """Maps a value from a later release to UNKNOWN, so that the group's other figures can still be decoded."""
         return cls.UNKNOWN
 
 
 class LagQuery(msgspec.Struct, frozen=True):
     group: str | None = None
-    """Asks for this group with its partitions. None asks for all groups, without them."""
+    """The group to report, with details for each partition. None requests all groups, without those details."""
     reads_all_kinds: bool = False
-    """Whether the sender accepts kinds that it does not know (`later_kinds.py`)."""
+    """Whether the sender can decode backlog kinds that it does not know (see `later_kinds.py`)."""
 
 
 class Age(msgspec.Struct, frozen=True, gc=False):
     seconds: float
     is_lower_bound: bool = False
-    """Whether it began before the coordinator's first sample."""
+    """Whether the true age may be greater, because the period began before the coordinator's first sample."""
 
 
 class TimeLag(msgspec.Struct, frozen=True, gc=False):
@@ -43,7 +49,7 @@ class TimeLag(msgspec.Struct, frozen=True, gc=False):
     moved: Age
     """The time since the committed offset last changed."""
     retention_used: float = 0.0
-    """The share of its retention that this record has used; 0 unless the group is active."""
+    """The fraction of the retention limit that the oldest unread record has used up; 0 unless the group is active."""
 
 
 class GroupLag(msgspec.Struct, kw_only=True, omit_defaults=True):
@@ -54,7 +60,10 @@ class GroupLag(msgspec.Struct, kw_only=True, omit_defaults=True):
     expiring: str
     """The partition with the highest `retention_used`."""
     unmeasured: str | None = None
-    """A partition that the group reads, and for which several samples in a row have failed."""
+    """The name of a partition that the group reads, but whose lag could not be sampled several times in a row."""
     has_verdict: bool = False
-    """Whether the coordinator's list of `Backlog` alone says if the group's records wait too long."""
+    """Whether the coordinator itself decides if the group's records wait too long, and reports that as a `Backlog`.
+
+    If not, the reader must judge by the lag.
+    """
     partitions: dict[str, TimeLag] = {}

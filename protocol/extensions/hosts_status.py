@@ -1,7 +1,7 @@
-"""Each registered broker's host on the listener between brokers, as JSON. No request of Kafka's has that of a broker
-that is down.
+"""A DescribeConfigs key for each registered broker's host on the inter-broker listener, as JSON.
 
-A broker returns them to a DescribeConfigs request that names this key.
+None of Kafka's requests returns the host of a broker that is down. A broker returns the entry only if the request names
+this key.
 """
 
 from typing import Final

@@ -1,9 +1,9 @@
-"""Keeps the kinds of later releases away from readers that cannot decode them.
+"""Hides newer values of `RefusalKind` and `BacklogKind` from old clients that cannot decode them.
 
 Release 0.5 rejects a broker's whole report if one row has a kind that it does not know, and then skips the remaining
 brokers. Later readers decode each row alone, and say so in their requests: with ALL_KINDS_KEY among the keys of
 DescribeConfigs, and with `LagQuery.reads_all_kinds` in ListGroups. Any other reader gets only the kinds below, so a new
-`RefusalKind` or `BacklogKind` needs no change here. A reader takes a backlog of an unknown kind for a problem.
+`RefusalKind` or `BacklogKind` needs no change here. A reader treats a backlog of an unknown kind as a problem.
 """
 
 from __future__ import annotations
@@ -50,5 +50,8 @@ def downgrade_refusals(refusals: Iterable[Refusal]) -> list[Refusal]:
 
 
 def downgrade_backlogs(backlogs: Iterable[Backlog]) -> list[Backlog]:
-    """A later kind becomes undecided, so that a watcher sends no all-clear for a group that it has reported."""
+    """Replaces the backlog kinds that release 0.5 does not know with UNDECIDED.
+
+    Dropping those rows would make an old watcher send an all-clear for a group that it has reported.
+    """
     return [each if each.kind in _BACKLOGS_OF_0_5 else replace(each, kind=BacklogKind.UNDECIDED) for each in backlogs]

@@ -1,6 +1,6 @@
 """What brokers and controllers exchange and store in order to recover from the loss of unsynced records.
 
-The values of tags are arrays, so a later release may only append fields, with defaults.
+These structs are encoded as arrays, so a later release may only append fields, with defaults.
 """
 
 from __future__ import annotations
@@ -12,14 +12,22 @@ import msgspec
 from protocol.ids import Uuid
 
 LOG_RECOVERY_FEATURE: Final = "barnabas.log.recovery"
-"""A broker that takes part lists this feature in its registration, which any controller stores. It is never
-finalized."""
+"""The feature that a broker lists in its registration if it supports log recovery.
+
+Any controller stores it, and it is never finalized.
+"""
 RECOVERY_STATUS_KEY: Final = "barnabas.recovery.status"
-"""A `RecoveryStatus` in JSON. The entry exists only while there is something to report."""
+"""The DescribeConfigs key whose value is a `RecoveryStatus` in JSON.
+
+The entry exists only while there is something to report.
+"""
 UNKNOWN: Final = -1
 REPORTED_EPOCHS_MAX: Final = 8
 LOSSES_MAX: Final = 8
-"""For each partition. The coordinators have applied older ones long ago."""
+"""The maximum number of `Loss` entries kept for each partition.
+
+The coordinators have applied older entries long ago.
+"""
 
 
 class IntactLogs(msgspec.Struct, frozen=True, array_like=True):
@@ -38,38 +46,51 @@ class LogReport(msgspec.Struct, frozen=True, array_like=True, gc=False):
     last_epoch: int
     end_offset: int
     epochs: tuple[tuple[int, int], ...] = ()
-    """Its last leader epochs with their start offsets, oldest first."""
+    """The log's last leader epochs with their start offsets, oldest first."""
     suspect_end: int = UNKNOWN
-    """If unsynced offsets or epochs look damaged: where the log ends without the gap before its last batch."""
+    """The log's end offset minus the gap before its last batch, if the unsynced offsets or epochs look damaged.
+
+    Otherwise UNKNOWN.
+    """
 
 
 class LogReports(msgspec.Struct, frozen=True, array_like=True):
     time_ms: int
-    """Not before any record of the coordinators' logs on this broker, even if its clock was reset."""
+    """The broker's current time, but never earlier than any record in its coordinators' logs, even if its clock was
+    reset.
+    """
     logs: list[LogReport]
 
 
 class Candidate(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A replica that once had all acknowledged records, but is not eligible by Kafka's rules."""
+    """A replica that may become leader because it once had all acknowledged records, although Kafka's rules make it
+    ineligible.
+    """
 
     broker_id: int
     intact_epoch: int
-    """The broker epoch in which it provably still had them, or UNKNOWN."""
+    """The broker epoch in which the replica provably still had all acknowledged records, or UNKNOWN."""
 
 
 class PendingElection(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """Kept while a partition acknowledges nothing. A change without it, such as one by Apache Kafka, clears it."""
+    """The replicas that a partition's next leader election must consider, stored in the partition's metadata record.
+
+    The controller keeps this while the partition acknowledges no writes. A partition change that lacks it, such as a
+    change by Apache Kafka, clears it.
+    """
 
     last_isr: tuple[int, ...] = ()
     """The ISR when the partition lost its leader, with that leader first."""
     candidates: tuple[Candidate, ...] = ()
     is_chosen: bool = False
-    """Whether `barnabas keep-history` has named the candidate. The other replicas are empty then."""
+    """Whether `barnabas keep-history` has chosen the candidate. In that case the other replicas are empty."""
 
 
 class Loss(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """An election after which acknowledged records may be missing. The new leader continued at `end_offset`, which is
-    UNKNOWN until it has reported that."""
+    """A leader election after which acknowledged records may be missing.
+
+    The new leader continued at `end_offset`, which is UNKNOWN until the leader has reported it.
+    """
 
     leader_epoch: int
     end_offset: int
@@ -78,6 +99,6 @@ class Loss(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 class RecoveryStatus(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     adjustments: str = ""
-    """What the broker has adjusted after a loss, as in its log."""
+    """What the broker has adjusted after a loss of records, in the words of its log message."""
     end_offsets: dict[str, int] = {}
-    """The ends of its replicas of some partitions that have no leader."""
+    """The log end offsets of the broker's replicas, for some of the partitions that have no leader."""

@@ -88,7 +88,7 @@ _OF_LATER_RELEASE: Final = ("{cause} {name} {detail}", "the log of the group's c
 
 
 def find_member_cause(key: RefusalKey) -> str | None:
-    """Returns why a member was rejected, or None for a refusal of anything else."""
+    """Returns the `MemberCause` of a refusal that concerns a group member, or None for any other refusal."""
     if key.error is ErrorCode.INVALID_SESSION_TIMEOUT:  # Earlier releases report it, with the kind INVALID.
         return MemberCause.SESSION_TIMEOUT
     return key.cause if key.kind is RefusalKind.MEMBER else None

@@ -1,7 +1,7 @@
-"""A broker's evidence about its own disks and its peers' listeners, and the controller's verdict.
+"""A broker's observations of its own disks and its peers' listeners, and the controller's conclusion from them.
 
-A broker sends its `HealthReport` in each heartbeat, and the response names an impaired broker: the sender if it is
-one. Tools read both from an entry of DescribeConfigs that must be named.
+A broker sends its `HealthReport` in each heartbeat. The response names an impaired broker, if there is any, preferring
+the sender itself. Tools read both with a DescribeConfigs request that names `HEALTH_STATUS_KEY`.
 """
 
 from __future__ import annotations
@@ -13,11 +13,11 @@ from typing import Final
 import msgspec
 
 HEALTH_FEATURE: Final = "barnabas.health"
-"""Only brokers that register this feature are probed."""
+"""The feature that a broker registers to let its peers probe its listeners. Other brokers are never probed."""
 HEALTH_STATUS_KEY: Final = "barnabas.health.status"
-"""A `HealthStatus` in JSON."""
+"""The DescribeConfigs key whose value is a `HealthStatus` in JSON."""
 FAULT_AFTER_MS: Final = 9000
-"""A disk or listener that fails for a shorter time is not faulty."""
+"""How long a disk or listener must keep failing before it counts as faulty."""
 _BUSY_DISK_FACTOR: Final = 3
 
 
@@ -32,14 +32,17 @@ class DiskHealth(msgspec.Struct, frozen=True, omit_defaults=True):
     pending_ms: int = 0
     """The age of the oldest unfinished write or sync."""
     stalled_ms: int = 0
-    """The part of that time since any other sync has finished."""
+    """How long the oldest unfinished write or sync has waited without any other sync finishing."""
     median_sync_ms: float = 0
-    """Of the last few syncs; 0 if there were too few."""
+    """The median duration of the last few syncs; 0 if there were too few."""
     longest_sync_ms: float = 0
-    """Of the syncs that have ended in the last seconds."""
+    """The duration of the longest sync that ended in the last few seconds."""
 
     def is_hung(self, after_ms: int = FAULT_AFTER_MS) -> bool:
-        """A disk that finishes other syncs gets more time, because one sync may have a gigabyte to write."""
+        """Whether the disk has hung for at least `after_ms`.
+
+        A disk that still finishes other syncs gets more time, because one sync may have a gigabyte to write.
+        """
         return self.stalled_ms >= after_ms or self.pending_ms >= _BUSY_DISK_FACTOR * after_ms
 
 
@@ -49,11 +52,11 @@ class ListenerHealth(msgspec.Struct, frozen=True, omit_defaults=True):
     node: int
     name: str
     role: str
-    """A `ListenerRole`, possibly of a later release."""
+    """What the listener is used for: a `ListenerRole`, or a value from a later release."""
     host: str
     port: int
     failing_ms: int | None = None
-    """For how long all attempts have failed; None if the last one succeeded."""
+    """How long all connection attempts have been failing; None if the last attempt succeeded."""
     was_reached: bool = True
     has_failed_recently: bool = False
 
@@ -62,7 +65,10 @@ class ListenerHealth(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def should_be_reachable(self) -> bool:
-        """Many networks have no route from the nodes to the clients' listeners."""
+        """Whether a failure to reach this listener indicates a fault.
+
+        A client listener that was never reached is exempt, because many networks have no route to it from the nodes.
+        """
         return self.was_reached or self.role != ListenerRole.CLIENTS
 
 
@@ -77,7 +83,9 @@ class Impairment(msgspec.Struct, frozen=True):
     node: int
     reason: str
     can_commit: bool = False
-    """Whether only its clients are affected."""
+    """Whether the impaired broker can still replicate and commit records, because only its client listener
+    is affected.
+    """
     can_follow: bool = True
 
 
@@ -87,9 +95,10 @@ class HealthStatus(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def find_listeners_lost_by_all(reports: Iterable[HealthReport]) -> set[str]:
-    """Returns the names of the clients' listeners that fail on several nodes, and that no report reaches on any.
+    """Returns the names of the client listeners that were probed on several nodes and are unreachable on all of them.
 
-    That is the effect of a firewall that admits only applications, so it says nothing about any one node."""
+    That is the effect of a firewall that admits only applications, so it says nothing about any one node.
+    """
     probes = [each for report in reports for each in report.listeners if each.role == ListenerRole.CLIENTS]
     nodes: dict[str, set[int]] = {}
     for each in probes:
@@ -99,7 +108,9 @@ def find_listeners_lost_by_all(reports: Iterable[HealthReport]) -> set[str]:
 
 
 def without_listeners_lost_by_all(reports: Mapping[int, HealthReport]) -> dict[int, HealthReport]:
-    """Returns the reports with only the evidence that can speak against a single node."""
+    """Returns the reports without the probes of client listeners that are unreachable on every node, since those say
+    nothing about any one node.
+    """
     lost = find_listeners_lost_by_all(reports.values())
     if not lost:
         return dict(reports)

@@ -1,8 +1,8 @@
 """The table of a node's statuses: the private keys of DescribeConfigs for a broker.
 
 The handler (`broker/api/handlers/node_status.py`), the collector of `doctor` and docs/reference/extensions.md read this
-table. `broker/node/status_sources.py` says where each value comes from. A text is sent as it is, and any other type as
-JSON.
+table. `broker/node/status_sources.py` says where each value comes from. A status of type `str` is sent unchanged, and
+any other type as JSON.
 """
 
 from __future__ import annotations
@@ -43,7 +43,10 @@ T = TypeVar("T")
 
 
 class Selection(Enum):
-    """Which requests return a status. The values of this and the next two classes are the words of the manual."""
+    """Which DescribeConfigs requests return a status.
+
+    The values appear verbatim in the manual, as do those of `Access` and `Overflow`.
+    """
 
     LISTED = "also without keys"
     NAMED = "if named"
@@ -51,7 +54,7 @@ class Selection(Enum):
 
 
 class Access(Enum):
-    """The permissions on the cluster that a caller needs."""
+    """The permissions on the cluster that a caller needs in order to read a status."""
 
     ANYONE = "none"
     DESCRIBE = "DescribeConfigs, or Describe as the only key"
@@ -69,18 +72,21 @@ class Overflow(Enum):
 
 @dataclass(frozen=True)
 class Details(Generic[T]):
-    """A part of a status that needs a further permission."""
+    """A part of a status that only callers with an additional permission may see."""
 
     description: str
     access: Access
     remove: Callable[[T], T] | None
-    """Returns the status for all other callers. With None, they get `null`."""
+    """A function that removes the restricted part from the status, for callers without the permission.
+
+    If it is None, those callers get `null`.
+    """
 
 
 @dataclass(frozen=True, eq=False)
 class Status(Generic[T]):
     key: str
-    """A key that ends with a dot is the prefix of several."""
+    """The DescribeConfigs key of the status. A key that ends with a dot is a prefix shared by several keys."""
     type: type[T]
     purpose: str
     _: KW_ONLY
@@ -89,7 +95,9 @@ class Status(Generic[T]):
     selection: Selection = Selection.NAMED
     details: Details[T] | None = None
     downgrade: Callable[[T], T] | None = None
-    """Returns the status for a reader that knows only the kinds of release 0.5 (`later_kinds.py`)."""
+    """A function that adapts the status for a reader that knows only the kinds of release 0.5 (see
+    `later_kinds.py`).
+    """
     is_for_doctor: bool = True
 
     @property
@@ -288,8 +296,10 @@ START_SCRUB: Final = Status(
     overflow=Overflow.REFUSE,
 )
 REMOTE_CALLS: Final[tuple[Status[Any], ...]] = (DEAD_LETTER_RULES, TIERED_PARTITIONS, VERIFY_TIERED, START_SCRUB)
-"""These have their own code in the handler instead of a source. They stay because they are released; a new remote call
-belongs in the private API (`backup_api.py`)."""
+"""The DescribeConfigs keys that act as remote calls, each with its own code in the handler.
+
+They stay because they are released; a new remote call belongs in the private API (`backup_api.py`).
+"""
 
 
 def find_status(key: str) -> Status[Any] | None:

@@ -1,4 +1,7 @@
-"""What a broker has recently refused or dropped, as an entry of DescribeConfigs that must be named."""
+"""The requests that a broker has recently rejected, and the data that it has dropped.
+
+A broker returns this status only if a DescribeConfigs request names its key.
+"""
 
 from __future__ import annotations
 
@@ -11,13 +14,16 @@ from protocol.acls import Operation, PatternType, ResourceType
 from protocol.errors import ErrorCode
 
 REFUSALS_KEY: Final = "barnabas.refusals.status"
-"""A list of `Refusal` in JSON. It is null unless the caller has Alter on the cluster."""
+"""The DescribeConfigs key whose value is a list of `Refusal` in JSON.
+
+The value is null unless the caller has Alter on the cluster.
+"""
 NAME_CHARACTERS_MAX: Final = 255
-"""Longer names are cut."""
+"""The length to which the names in a refusal are truncated."""
 
 
 class RefusalKind(StrEnum):
-    """The values are the kinds of `doctor`."""
+    """What a broker has rejected or dropped. The values are also kinds of `doctor` findings."""
 
     CRASH = "node-crashes"
     LOGIN = "login-refused"
@@ -35,20 +41,26 @@ class RefusalKey(msgspec.Struct, frozen=True, omit_defaults=True):
     kind: RefusalKind
     principal: str = ""
     name: str = ""
-    """That of the topic, or of another `resource`. With the kind MEMBER, the value of the rejected setting."""
+    """The name of the topic or other resource. For the kind MEMBER, this is the value of the rejected setting."""
     group: str = ""
-    """The group that has lost records or jobs of the topic, or whose member is refused."""
+    """The group that has lost records or jobs of the topic, or whose member was rejected."""
     resource: ResourceType = ResourceType.TOPIC
-    """With the kind EXPIRED, GROUP says that the group's offsets in the topic have expired, rather than records."""
+    """The type of the resource that `name` refers to.
+
+    For the kind EXPIRED, GROUP means that the group's committed offsets for the topic have expired, rather than the
+    records.
+    """
     operation: Operation = Operation.ANY
     is_optional: bool = False
-    """Whether many applications work without it, so that it never is a problem."""
+    """Whether the denied operation is one that many applications work without, so that its denial is never reported as
+    a problem.
+    """
     error: ErrorCode = ErrorCode.NONE
-    """Why a request is invalid."""
+    """The error code with which an invalid request was rejected."""
     is_uncertain: bool = False
-    """With the kind EXPIRED: whether consumers may have fetched the records before their deletion."""
+    """For the kind EXPIRED: whether consumers may have fetched the records before they were deleted."""
     cause: str = ""
-    """With the kind MEMBER: a `MemberCause` (member_refusals.py)."""
+    """For the kind MEMBER: why the group rejected the member, as a `MemberCause` (member_refusals.py)."""
 
 
 class DenyAcl(msgspec.Struct, frozen=True):
@@ -65,14 +77,19 @@ class Refusal(msgspec.Struct, frozen=True, omit_defaults=True):
     last_age_s: int
     is_problem: bool = False
     address: str = ""
-    """That of the last client."""
+    """The address of the client that was rejected last."""
     size_bytes: int = 0
-    """That of the largest batch."""
+    """The size of the largest rejected batch."""
     deny_acls: tuple[DenyAcl, ...] = ()
-    """Those that would override a new permission for the resource."""
+    """The DENY ACLs that would override a new ALLOW ACL for the resource."""
     is_client_working: bool = False
-    """Whether the client only looks the name up, and writes or reads records without it."""
+    """Whether the denial is harmless, because the client only looks up the resource, and otherwise produces or consumes
+    successfully.
+    """
     scram_iterations: dict[str, int] | None = None
-    """For a login, the user's iteration count in each mechanism. It is empty for a user of PLAIN, and None from 0.5."""
+    """For a failed login: the user's SCRAM iteration count in each mechanism.
+
+    It is empty for a PLAIN user, and None if the broker runs release 0.5.
+    """
     detail: str = ""
-    """For a member, what its setting conflicts with, or the coordinator's message."""
+    """For a rejected group member: what its setting conflicts with, or the coordinator's error message."""

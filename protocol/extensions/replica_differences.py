@@ -16,19 +16,27 @@ from typing import Final
 import msgspec
 
 DIFFERENCES_KEY: Final = "barnabas.differences.status"
-"""A JSON list of `ReplicaDifference`, with at most one for each partition."""
+"""The DescribeConfigs key whose value is a JSON list of `ReplicaDifference`, with at most one entry for
+each partition.
+"""
 
 
 class ReplicaDifference(msgspec.Struct, frozen=True, kw_only=True):
     topic: str
     partition: int
     topic_id: str
-    """As Kafka prints it."""
+    """The topic id in Kafka's text form (base64)."""
     offset: int
     """The first offset with different records that the broker has found. Later ones may differ too."""
     sides: tuple[tuple[int, ...], ...]
-    """The ids of the brokers, grouped by their record at that offset, and sorted. There are at least two groups, and
-    one has the reporting broker. A replica that could not be compared is in none."""
+    """The ids of the replicas' brokers, grouped by which record they have at `offset`, and sorted.
+
+    There are at least two groups, and one of them includes the reporting broker. A replica that could not be compared
+    is left out.
+    """
     found_ms: int = 0
     compared_offset: int | None = None
-    """How far the rest of the log has been compared. If this is set, `offset` and `sides` describe the past."""
+    """How far the rest of the log has been compared, after the difference at `offset` has disappeared.
+
+    If this is set, `offset` and `sides` describe that former difference.
+    """

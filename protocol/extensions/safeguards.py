@@ -13,11 +13,17 @@ from typing import Final
 import msgspec
 
 SAFEGUARDS_KEY: Final = "barnabas.safeguards.status"
-"""A JSON list of `Safeguard`. The entry exists only while one is active."""
+"""The DescribeConfigs key whose value is a JSON list of `Safeguard`.
+
+The entry exists only while a safeguard is active.
+"""
 
 
 class Reason(StrEnum):
-    """Each has a remedy in admin/diagnosis/findings/safeguards.py, and a row in docs/fix/safeguards.md."""
+    """Why a safeguard is active.
+
+    Each reason has a remedy in admin/diagnosis/findings/safeguards.py, and a row in docs/fix/safeguards.md.
+    """
 
     SETTING_UNUSABLE = "setting-unusable"
     FOREIGN_FOLDER = "foreign-folder"
@@ -44,20 +50,29 @@ class Reason(StrEnum):
 
 
 class Blockage(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Says that a hole stops a partition's readers or writers, and which remedies apply."""
+    """Details of a hole (a range of lost offsets) that blocks a partition's readers or writers.
+
+    They determine which remedies apply.
+    """
 
     is_only_replica: bool = False
     trim_offset: int | None = None
-    """Deleting the records before this offset removes the holes. None if the topic must not be trimmed."""
+    """The offset up to which records must be deleted to remove the log's holes.
+
+    None if the topic must not be trimmed.
+    """
 
 
 class Safeguard(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     reason: str
-    """A `Reason`, possibly of a later release."""
+    """Why the safeguard is active: a `Reason`, or a value from a later release."""
     subject: str
-    """The partition, folder or setting that it concerns. A place in a partition is `TOPIC-PARTITION@OFFSET`."""
+    """The partition, folder or setting that the safeguard concerns.
+
+    A position in a partition is written as `TOPIC-PARTITION@OFFSET`.
+    """
     detail: str
     """What is missing or contradictory, and which activity has stopped."""
     blockage: Blockage | None = None
     others: int = 0
-    """The number of further subjects with this reason that the list omits."""
+    """How many more safeguards with the same reason were omitted from the list."""

@@ -1,4 +1,7 @@
-"""The resources that a broker has been short of, as an entry of DescribeConfigs that must be named."""
+"""The resources that a broker has been short of.
+
+A broker returns this status only if a DescribeConfigs request names its key.
+"""
 
 from __future__ import annotations
 
@@ -7,23 +10,29 @@ from typing import Final
 import msgspec
 
 SATURATION_STATUS_KEY: Final = "barnabas.saturation.status"
-"""A `SaturationStatus` in JSON. Only a caller with Alter on the cluster gets the users' names."""
+"""The DescribeConfigs key whose value is a `SaturationStatus` in JSON.
+
+Only a caller with Alter on the cluster gets the users' names.
+"""
 
 
 class Saturation(msgspec.Struct, frozen=True):
     level: float
     users: dict[str, float] = {}
-    """The estimated shares of the users that cause most of it. Without a login, the address stands for the user."""
+    """The users that cause most of the load, each with its estimated share.
+
+    A client without a login is listed by its address.
+    """
 
 
 class SaturationStatus(msgspec.Struct, frozen=True):
-    """A field is None unless its resource has been saturated for minutes."""
+    """A broker's saturated resources. Each field is None unless its resource has been saturated for minutes."""
 
     cpu: Saturation | None = None
-    """The level is the part of the time in which the event loop ran, or waited for a CPU."""
+    """CPU saturation. Its `level` is the fraction of time in which the event loop ran or waited for a CPU."""
     memory: Saturation | None = None
-    """The level is the node's part of the memory that it may use."""
+    """Memory saturation. Its `level` is the fraction of the available memory that the node uses."""
     request_memory: Saturation | None = None
-    """The level is the number of connections that wait for it."""
+    """Saturation of the memory for requests. Its `level` is the number of connections that wait for such memory."""
     new_producers: Saturation | None = None
-    """The level is the number of new idempotent producers per second."""
+    """Overload by new idempotent producers. Its `level` is the number of new producers per second."""

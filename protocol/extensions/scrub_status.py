@@ -1,4 +1,7 @@
-"""The state of a broker's scrubber, as entries of DescribeConfigs that are returned only if they are named."""
+"""The state of a broker's scrubber, which checks the logs for damage.
+
+A broker returns this status only if a DescribeConfigs request names its key.
+"""
 
 from __future__ import annotations
 
@@ -7,40 +10,56 @@ from typing import Final
 import msgspec
 
 SCRUB_STATUS_KEY: Final = "barnabas.scrub.status"
-"""A `ScrubStatus` in JSON."""
+"""The DescribeConfigs key whose value is a `ScrubStatus` in JSON."""
 SCRUB_START_KEY: Final = "barnabas.scrub.start."
-"""Starts a pass, and returns the same. The bytes per second follow, 0 for no limit. It needs Alter on the cluster."""
+"""The prefix of the DescribeConfigs key that starts a scrub and returns its `ScrubStatus`.
+
+The rate in bytes per second follows the prefix, with 0 for no limit. The caller needs Alter on the cluster.
+"""
 DEBUGGING_REPLICA_ID: Final = -2
-"""Brokers fetch with this id for a repair. ClusterAction allows that; Apache Kafka requires Read on the topic."""
+"""The replica id with which brokers fetch records for a repair.
+
+Barnabas requires only ClusterAction for that; Apache Kafka requires Read on the topic.
+"""
 
 
 class ScrubStatus(msgspec.Struct, frozen=True, kw_only=True):
     started_ms: int = 0
-    """When the current pass began, or else the last one."""
+    """When the current scrub pass began, or the last pass if none is running."""
     finished_ms: int | None = None
     """When the last complete pass ended."""
     age_s: float | None = None
-    """How long ago that was, by the broker's clock."""
+    """The seconds since the last complete pass ended, by the broker's clock."""
     is_running: bool = False
     is_overdue: bool = False
     read_bytes: int = 0
     total_bytes: int = 0
     repairs: int = 0
-    """The segments and indexes repaired since the broker started."""
+    """The number of segments and indexes repaired since the broker started."""
     recent_repairs: int = 0
-    """Those of the last day."""
+    """The number of repairs in the last day."""
     holes: int = 0
-    """Includes the differences, so that the command of release 0.5 does not call those ok."""
+    """The number of holes (ranges of lost offsets) in the logs, plus `differences`.
+
+    The differences are included so that the command of release 0.5, which knows only this field, does not report them
+    as ok.
+    """
     unchecked: int = 0
-    """The replicas that the pass could not read."""
+    """The number of replicas that the scrub pass could not read."""
     differences: int = 0
-    """The partitions for which this broker reports `replicas-differ`."""
+    """The number of partitions for which this broker reports `replicas-differ`."""
     compared_bytes: int | None = None
-    """The bytes that the pass has found equal on all other replicas. None from a release that compares nothing."""
+    """The number of bytes that the scrub pass has found equal on all other replicas.
+
+    None if the broker's release does not compare replicas.
+    """
     uncompared_bytes: int = 0
     uncompared_reasons: tuple[str, ...] = ()
 
     @property
     def log_holes(self) -> int:
-        """The count to show: the remedies for holes discard records, and do not apply to differences."""
+        """The number of holes in the logs, excluding differences between replicas.
+
+        Show this count to users: the remedies for holes discard records, and do not apply to differences.
+        """
         return self.holes - self.differences

@@ -1,7 +1,7 @@
-"""The settings of a broker that belong to its cluster, as a JSON object. A secret's value is null.
+"""A DescribeConfigs key for the broker settings that a joining node takes over from its cluster, as a JSON object.
 
-A broker returns them to a DescribeConfigs request that names this key. The request needs Alter on the cluster, because
-they include `super.users` and the keys of plug-ins, which Apache Kafka hides.
+The values of secrets are null. A broker returns the entry only if the request names this key. The request needs Alter
+on the cluster, because the settings include `super.users` and the keys of plug-ins, which Apache Kafka hides.
 """
 
 from typing import Final

@@ -52,7 +52,7 @@ def read_tag(message: Message, tag: Tag) -> bytes | None:
 
 
 def encode_tag(message: Message, tag: Tag, value: object) -> None:
-    """Stores a structured value as MessagePack."""
+    """Stores a structured value in a tagged field of the message, as MessagePack."""
     set_tag(message, tag, to_msgpack(value))
 
 

@@ -11,13 +11,22 @@ from typing import Final
 import msgspec
 
 STORE_ERROR_KEY: Final = "barnabas.tiered.status.error"
-"""Why the broker cannot use its store, or empty. A broker without tiered storage has no such entry."""
+"""The DescribeConfigs key that says why the broker cannot use its tiered store; the value is empty if it can.
+
+A broker without tiered storage has no such entry.
+"""
 PARTITIONS_KEY: Final = "barnabas.tiered.status.partitions"
-"""If a request names only this key, the response has an entry with a `TieredPartition` in JSON for each tiered
-partition that the broker leads. The entries are spread over several results."""
+"""The DescribeConfigs key that lists the tiered partitions which the broker leads.
+
+It must be the only key in the request. The response has one `TieredPartition` in JSON for each partition, spread over
+several results.
+"""
 VERIFY_KEY: Final = "barnabas.tiered.verify."
-"""If a request names only this key, followed by `TOPIC:PARTITION:OFFSET`, the partition's leader checks some remote
-segments from that offset on. The response has that entry, with a `VerifiedPart` in JSON."""
+"""The prefix of the DescribeConfigs key that makes a partition's leader verify some remote segments.
+
+`TOPIC:PARTITION:OFFSET` follows the prefix and says where to start. It must be the only key in the request. The
+response has a `VerifiedPart` in JSON under the same key.
+"""
 
 
 class TieredPartition(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -33,7 +42,7 @@ class TieredPartition(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     cause: str = ""
     """Why copying does not advance, if that is known."""
     is_refused: bool = False
-    """Whether the store has refused the latest copy, so that waiting does not help."""
+    """Whether the store rejected the latest upload, which means that waiting will not help."""
     read_error: str = ""
     """Why a remote read has failed within the last minute."""
 
@@ -50,4 +59,4 @@ class VerifiedPart(msgspec.Struct, frozen=True):
     segments: int
     unreadable: list[UnreadableRange]
     next_offset: int | None
-    """Where the check continues; None at the end."""
+    """The offset at which the verification continues; None if it is complete."""

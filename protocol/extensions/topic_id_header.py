@@ -38,7 +38,10 @@ def topic_id_in(headers: Iterable[Header]) -> bytes | None:
 
 
 def with_topic_id(record: CoordinatorRecord, topic_id: bytes | None) -> CoordinatorRecord:
-    """Moves the id from a record's header into its value, unless that has its own."""
+    """Returns the offset commit record with `topic_id`, from its header, copied into its value.
+
+    A value that already has a topic id is unchanged.
+    """
     key, value, version = record
     if topic_id is None or type(value) is not OffsetCommitValue or value.topic_id != ZERO_UUID:
         return record

@@ -1,7 +1,8 @@
-"""Calls between transaction coordinators and partition leaders, and the evidence that a commit stores.
+"""Private calls between transaction coordinators and partition leaders, and the record of what a commit covered.
 
-A call and its reply are tagged fields of a WriteTxnMarkers without markers. Only brokers with the feature of
-log_recovery.py get one. Each call names the leader epochs that its sender knows, and fails if the receiver has others.
+A call and its reply are tagged fields of a WriteTxnMarkers request without markers. Calls go only to brokers that have
+registered `LOG_RECOVERY_FEATURE`. Each call names the leader epochs that its sender knows, and fails if the receiver's
+differ.
 """
 
 from __future__ import annotations
@@ -15,13 +16,18 @@ from protocol.ids import Uuid
 
 
 class OpenTransaction(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The first record of a transaction in a partition. With the leader epoch, it is unique even if a loss has made
-    the log assign the offset again."""
+    """Identifies an open transaction in a partition by its first record.
+
+    The leader epoch keeps it unique even if the log reuses the offset after losing records.
+    """
 
     topic_id: Uuid
     partition: int
     leader_epoch: int | None
-    """None once retention or a trim has removed the record."""
+    """The leader epoch of the transaction's first record.
+
+    None once retention or DeleteRecords has removed that record.
+    """
     first_offset: int
     producer_id: int
     producer_epoch: int
@@ -37,7 +43,10 @@ class Commit(msgspec.Struct, frozen=True, array_like=True):
 
     producer_id: int
     own_epoch: int | None
-    """From transaction version 2 on, the epoch that only this transaction had. Older clients reuse theirs."""
+    """The producer epoch that only this transaction had, from transaction version 2 on.
+
+    None for older clients, which reuse their epoch.
+    """
     starts: tuple[OpenTransaction, ...] = ()
 
     def covers(self, found: OpenTransaction) -> bool:
@@ -51,24 +60,33 @@ class CheckPartitions(msgspec.Struct, frozen=True, array_like=True):
 
     producer_id: int
     partitions: list[tuple[str, int, int]]
-    """Topic, partition and leader epoch."""
+    """The partitions to check, as (topic, partition, leader epoch)."""
     syncs: bool
 
 
 class FindOutcomes(msgspec.Struct, frozen=True, array_like=True):
-    """Asks a coordinator how open transactions must end."""
+    """Asks a transaction coordinator whether each of some open transactions must be committed, aborted or left open."""
 
     shards: list[tuple[int, int]]
     """Partitions of `__transaction_state`, with their leader epochs."""
     transactions: list[tuple[OpenTransaction, int | None]]
-    """Each with the leader epoch of its partition's last loss, if it was open then."""
+    """The open transactions.
+
+    Each is paired with the leader epoch of its partition's last loss of records, or with None if it was not open during
+    that loss.
+    """
 
 
 class Outcome(IntEnum):
-    """Ordered so that the highest of all shards' replies applies."""
+    """A coordinator's decision about an open transaction.
+
+    If the partitions of `__transaction_state` give different answers, the highest value applies.
+    """
 
     ABORT_AND_FENCE = 0
-    """The shard has no producer that may still use this id."""
+    """Abort the transaction and bump the producer epoch, because this coordinator knows no producer that may still use
+    the id.
+    """
     RETRY = 1
     CONTINUE = 2
     ABORT = 3
@@ -81,7 +99,7 @@ class Call(msgspec.Struct, frozen=True, array_like=True):
 
 
 CheckResult: TypeAlias = list[OpenTransaction] | None
-"""None if a partition is not available."""
+"""The open transactions that a `CheckPartitions` call found, or None if a partition is unavailable."""
 
 
 class Reply(msgspec.Struct, frozen=True, array_like=True):

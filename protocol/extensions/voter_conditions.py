@@ -1,8 +1,9 @@
-"""Troubles of a voter that Raft relays without interpreting them, because clients cannot reach a dedicated controller.
+"""Health problems of a voter (full disk, expiring certificate), which Raft relays because clients cannot reach a
+dedicated controller.
 
-Each is an empty tagged field of the voter's Fetch of the metadata log, and of its replica in the response to
-DescribeQuorum. A voter with an expired certificate looks healthy while its connections stay open, but cannot take part
-in the next election.
+Each problem is an empty tagged field in the voter's Fetch of the metadata log, and in the voter's entry in the
+DescribeQuorum response. Raft does not interpret them. A voter with an expired certificate looks healthy while its
+connections stay open, but cannot take part in the next election.
 """
 
 from __future__ import annotations

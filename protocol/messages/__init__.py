@@ -1,1 +1,4 @@
-"""Definitions of messages, one file an API key, and nothing else: the codec is made from them (`protocol.schema`)."""
+"""The definitions of Kafka's messages, with one file for each API.
+
+They contain no logic: `protocol.schema`, which is the place to start reading, derives the codecs from them.
+"""

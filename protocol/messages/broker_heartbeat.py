@@ -1,4 +1,4 @@
-"""BrokerHeartbeat (API key 63): a broker's sign of life; asks to be unfenced or shut down."""
+"""BrokerHeartbeat (API key 63): a broker keeps its session alive, and asks to be unfenced or to shut down."""
 
 from __future__ import annotations
 

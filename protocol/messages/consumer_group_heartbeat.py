@@ -1,6 +1,5 @@
-"""ConsumerGroupHeartbeat (API key 68).
-
-The one request of consumer group members: join, stay, reconcile, leave (KIP-848).
+"""ConsumerGroupHeartbeat (API key 68): a member joins, stays in or leaves a consumer group, and gets its assignment
+(KIP-848).
 """
 
 from __future__ import annotations

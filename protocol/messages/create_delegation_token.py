@@ -1,4 +1,4 @@
-"""CreateDelegationToken (API key 38): a new delegation token (KIP-48)."""
+"""CreateDelegationToken (API key 38): create a delegation token (KIP-48)."""
 
 from __future__ import annotations
 

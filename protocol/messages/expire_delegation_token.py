@@ -1,4 +1,4 @@
-"""ExpireDelegationToken (API key 40): bring forward the expiry of a delegation token."""
+"""ExpireDelegationToken (API key 40): make a delegation token expire earlier."""
 
 from __future__ import annotations
 

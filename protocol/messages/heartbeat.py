@@ -1,4 +1,4 @@
-"""Heartbeat (API key 12): a classic group member's sign of life."""
+"""Heartbeat (API key 12): a member of a classic group keeps its session alive."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""InitializeShareGroupState (API key 83).
+"""InitializeShareGroupState (API key 83): create the share coordinator's state for share partitions (KIP-932).
 
-The group coordinator has the share coordinator create state for share partitions (KIP-932).
+The group coordinator sends it.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""RenewDelegationToken (API key 39): put off the expiry of a delegation token."""
+"""RenewDelegationToken (API key 39): extend the lifetime of a delegation token."""
 
 from __future__ import annotations
 

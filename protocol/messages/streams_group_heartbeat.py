@@ -1,4 +1,4 @@
-"""StreamsGroupHeartbeat (API key 88): the one request of Kafka Streams group members (KIP-1071)."""
+"""StreamsGroupHeartbeat (API key 88): a Kafka Streams member joins, stays in or leaves its group (KIP-1071)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""StreamsGroupTopologyDescriptionUpdate (API key 93): how the application of a streams group is built."""
+"""StreamsGroupTopologyDescriptionUpdate (API key 93): a member sends the description of its Streams topology."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""SyncGroup (API key 14): the leader hands in the assignment of a classic group, every member receives its own part."""
+"""SyncGroup (API key 14): a classic group's leader submits the assignment, and each member receives its part."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""Vote (API key 52).
-
-A KRaft candidate asks for a vote (KIP-595), a prospective one for a pre-vote (version 2, KIP-996).
-"""
+"""Vote (API key 52): a KRaft node asks for a vote (KIP-595), or from version 2 on for a pre-vote (KIP-996)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""WriteTxnMarkers (API key 27): the transaction coordinator has partition leaders append commit or abort markers."""
+"""WriteTxnMarkers (API key 27): the transaction coordinator asks leaders to append commit or abort markers."""
 
 from __future__ import annotations
 

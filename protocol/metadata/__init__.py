@@ -1,4 +1,5 @@
-"""Records of `__cluster_metadata`: definitions by subject, and their registry.
+"""The record types of the metadata log, `__cluster_metadata`, with one module for each subject. `RECORDS` below lists
+them by key, and `serde.py` encodes and decodes them.
 
 Kafka's counterpart is `org.apache.kafka.common.metadata`. Missing keys (6, 13, 16) belonged to records that no release
 wrote.

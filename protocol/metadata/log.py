@@ -1,6 +1,5 @@
-"""Metadata records that control the log itself.
-
-Transactions of several batches (KIP-868), no-ops, the migration state.
+"""Metadata records about the log itself: transactions that span batches (KIP-868), no-ops, and the ZooKeeper migration
+state.
 """
 
 from __future__ import annotations

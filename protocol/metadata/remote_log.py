@@ -1,6 +1,6 @@
 """Records of `__remote_log_metadata`, the topic of tiered storage (KIP-405).
 
-Their own key space, not that of `__cluster_metadata`.
+Their record keys are numbered independently of those in `__cluster_metadata`.
 """
 
 from __future__ import annotations

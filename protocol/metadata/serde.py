@@ -1,4 +1,4 @@
-"""Values of metadata records as bytes.
+"""Encodes and decodes the values of metadata records.
 
     frame version (1) | api key | version | body          the first three are unsigned varints
 
@@ -31,8 +31,10 @@ def _frame(cls: type[Message], version: int) -> bytes:
 
 
 def decode_record(data: Buffer, classes: Mapping[int, type[Message]] = RECORDS) -> tuple[Message, int]:
-    """Returns the record and its version. Raises DecodeError also for a key or version that this software does not
-    know."""
+    """Decodes a metadata record, and returns it with its version.
+
+    Raises DecodeError if it is malformed, or has a key or version that this software does not know.
+    """
     frame_version, position = decode_unsigned_varint(data, 0)
     if frame_version != _FRAME_VERSION:
         raise DecodeError(f"a metadata record has frame version {frame_version}, only {_FRAME_VERSION} is known")

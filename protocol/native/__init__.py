@@ -1,4 +1,5 @@
-"""The C extension; None if there is no build that matches this Python and these sources.
+"""Loads the optional C extension as `native`, which is None if no build matches this Python and these sources. The C
+sources begin at `module.c`.
 
 In a checkout the build may be stale or for another Python. The pure Python versions of its functions are used then, as
 they are without a compiler.
@@ -9,7 +10,10 @@ from __future__ import annotations
 from typing import Final
 
 EDITION: Final = 14
-"""Increase this, here and in module.c, when a function of the extension is changed or added."""
+"""The version of the C extension's interface, used to detect a stale build.
+
+Increase it, here and in module.c, when a function of the extension is changed or added.
+"""
 
 MISSING: Final = (
     "the C extension is missing, so produce, fetch and compaction take more CPU time. To build it, install a C "

@@ -23,8 +23,10 @@ _Steps: TypeAlias = dict[tuple[frozenset[int], str], frozenset[int]]
 
 
 class _Builder:
-    """Builds the automaton. States are numbers. Edges lead from one to another by a character, by an anchor or by
-    nothing."""
+    """Builds the NFA for a syntax tree.
+
+    States are numbers, and each edge requires a character, an anchor or nothing.
+    """
 
     def __init__(self) -> None:
         self.edges: list[list[tuple[_Condition, int]]] = []
@@ -88,7 +90,10 @@ class Pattern:
         self._begin = frozenset({start, self._at_start})
         self._known: _Steps = {}
         self._known_before: _Steps = {}
-        """The previous generation of the cache. An entry that is used again moves to the current one."""
+        """The previous generation of the transition cache.
+
+        An entry that is used again moves to the current generation.
+        """
         self._is_final: dict[frozenset[int], bool] = {}
 
     def fullmatch(self, text: str) -> bool:
@@ -125,7 +130,7 @@ class Pattern:
         return self._known
 
     def _accepts(self, states: frozenset[int]) -> bool:
-        """Whether the text may end in these states."""
+        """Whether the pattern matches if the text ends with the NFA in these states."""
         is_final = self._is_final.get(states)
         if is_final is None:
             if len(self._is_final) >= KNOWN_STEPS_MAX:

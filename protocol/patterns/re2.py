@@ -1,7 +1,8 @@
 """Compiles the regular expressions by which members of consumer groups subscribe to topics.
 
-The language is RE2's, as Kafka has it from re2j, and so are the messages. Names of topics are ASCII and have no line
-ends. So classes of Unicode properties have only their ASCII characters here, and the flags `m` and `s` change nothing.
+The syntax and the error messages are those of re2j, the RE2 port that Kafka uses. Names of topics are ASCII and have no
+line ends. So classes of Unicode properties have only their ASCII characters here, and the flags `m` and `s` change
+nothing.
 """
 
 from __future__ import annotations
@@ -31,7 +32,10 @@ from protocol.patterns.syntax import (
 )
 
 LENGTH_MAX: Final = 0x7FFF
-"""The limit of strings in Kafka's requests. Some subscriptions list all their topics, separated by `|`."""
+"""The maximum length of a pattern, which is the limit for any string in a Kafka request.
+
+It is this high because some subscriptions list all their topics, separated by `|`.
+"""
 REPEAT_MAX: Final = 1000
 
 _REPETITION: Final = re.compile(r"(?:([*+?])|\{(0|[1-9][0-9]*)(,(0|[1-9][0-9]*)?)?\})\??")
@@ -54,7 +58,7 @@ _PERL_CLASSES: Final[dict[str, Ranges]] = {
     "\\w": WORD,
 }
 _ALSO: Final = {"k": "\u212a", "s": "\u017f"}
-"""Characters beyond ASCII that are the same as a letter if case is ignored."""
+"""The non-ASCII characters that match an ASCII letter when case is ignored."""
 
 _CATEGORIES: Final = (
     "C Cc Cf Co Cs L Ll Lm Lo Lt Lu M Mc Me Mn N Nd Nl No P Pc Pd Pe Pf Pi Po Ps S Sc Sk Sm So Z Zl Zp Zs"
@@ -130,7 +134,7 @@ class _Parser(Reader):
         return [self._escaped_class() or self._one(self._char())]
 
     def _group(self) -> list[Node]:
-        """Returns nothing for a group that only sets flags."""
+        """Parses a parenthesized group. Returns an empty list for a group that only sets flags."""
         outer = self._ignores_case
         if self._text.startswith(("(?P<", "(?<"), self._position):
             name = self._take_match(_NAME)
@@ -174,7 +178,7 @@ class _Parser(Reader):
         return Chars(tuple(ranges), is_negated)
 
     def _posix_class(self) -> Chars | None:
-        """Takes a class such as `[:alpha:]` or `[:^alpha:]`."""
+        """Parses a class such as `[:alpha:]` or `[:^alpha:]`. Returns None if there is none at the current position."""
         end = self._text.find(":]", self._position)
         if end < 0 or not self._text.startswith("[:", self._position):
             return None
@@ -186,7 +190,7 @@ class _Parser(Reader):
         return self._fold_case(ranges, is_negated=name.startswith("^"))
 
     def _escaped_class(self) -> Chars | None:
-        """Takes a class such as `\\d` or `\\p{Lu}`."""
+        """Parses a class such as `\\d` or `\\p{Lu}`. Returns None if there is none at the current position."""
         escape = self._text[self._position : self._position + 2]
         if escape in ("\\p", "\\P"):
             match = self._take_match(_PROPERTY)
@@ -227,7 +231,9 @@ class _Parser(Reader):
         return self._fold_case(one(char).ranges)
 
     def _fold_case(self, ranges: Ranges, *, is_negated: bool = False) -> Chars:
-        """Returns the characters, with their other cases where case is ignored."""
+        """Returns the character set for `ranges`, with both cases of each letter if the pattern currently
+        ignores case.
+        """
         if self._ignores_case:
             chars = Chars(ranges)
             for letter in ascii_lowercase:
@@ -248,7 +254,7 @@ def _counts(repetition: re.Match[str]) -> tuple[int, int | None]:
 
 
 def _property(name: str) -> Ranges:
-    """Returns the ASCII characters of a category or a script."""
+    """Returns the ASCII characters of a Unicode category or script."""
     if name == "Any":
         return ((0, CODE_MAX),)
     if name == "Latin":

@@ -27,7 +27,7 @@ class Chars(NamedTuple):
 
 
 class Anchor(Enum):
-    """A place between characters."""
+    """A zero-width assertion in a regular expression: `^`, `$`, or a word boundary or its absence."""
 
     START = auto()
     END = auto()
@@ -72,7 +72,7 @@ ASCII_CLASSES: Final[dict[str, Ranges]] = {
     "xdigit": (*DIGIT, (0x41, 0x46), (0x61, 0x66)),
     "space": SPACE,
 }
-"""The classes of POSIX."""
+"""The POSIX character classes, by name."""
 
 
 def one(char: str) -> Chars:
@@ -80,7 +80,7 @@ def one(char: str) -> Chars:
 
 
 def ranges_of(chars: Chars) -> Ranges:
-    """Returns the ranges without a negation."""
+    """Returns the code point ranges that a character set matches, with any negation resolved."""
     if not chars.is_negated:
         return chars.ranges
     found: list[tuple[int, int]] = []
@@ -93,7 +93,10 @@ def ranges_of(chars: Chars) -> Ranges:
 
 
 class Reader:
-    """Reads a pattern from the left to the right. A subclass reads sequences."""
+    """The base class of the regular expression parsers.
+
+    It tracks the position and parses alternatives; a subclass implements `_sequence`.
+    """
 
     def __init__(self, text: str) -> None:
         self._text = text

@@ -1,0 +1,1 @@
+"""Kafka's log format: reading, validating, building and compressing record batches. Start with `batch.py`."""

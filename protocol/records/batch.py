@@ -27,9 +27,9 @@ from protocol.wire import Buffer
 
 HEADER: Final = Struct(">qiibIhiqqqhii")
 HEADER_BYTES: Final = 61
-"""Kafka's RECORD_BATCH_OVERHEAD."""
+"""The size of a batch header (Kafka's RECORD_BATCH_OVERHEAD)."""
 LOG_OVERHEAD_BYTES: Final = 12
-"""The base offset and the length itself, which batch_length does not count."""
+"""The size of the base offset and length fields, which `batch_length` does not count."""
 CRC_POSITION: Final = 17
 ATTRIBUTES_POSITION: Final = 21
 CURRENT_MAGIC: Final = 2
@@ -52,8 +52,11 @@ _PREFIX = Struct(">qiib")
 
 
 class RecordBatch:
-    """One batch. The fields carry the header's names; `size` is in bytes with the 12-byte prefix, `position` is where
-    the batch starts in the buffer it was read from."""
+    """A view of one record batch, with an attribute for each header field.
+
+    `size` is the batch's size in bytes, including the 12-byte prefix, and `position` is where it starts in the buffer
+    that it was read from.
+    """
 
     __slots__ = (
         "attributes",
@@ -88,7 +91,7 @@ class RecordBatch:
     records_count: int
 
     def __init__(self, buffer: memoryview, position: int = 0) -> None:
-        """`buffer` holds exactly one batch of at least HEADER_BYTES."""
+        """Reads the batch header. `buffer` must hold exactly one batch of at least HEADER_BYTES."""
         (
             self.base_offset,
             self.batch_length,
@@ -114,7 +117,7 @@ class RecordBatch:
 
     @property
     def timestamp_type(self) -> int:
-        """0 CreateTime, 1 LogAppendTime."""
+        """The timestamp type: 0 for CreateTime, 1 for LogAppendTime."""
         return 1 if self.attributes & TIMESTAMP_TYPE_FLAG else 0
 
     @property
@@ -123,7 +126,7 @@ class RecordBatch:
 
     @property
     def is_outside_transactions(self) -> bool:
-        """Whether these are records that belong to no transaction."""
+        """Whether this is a data batch (not a control batch) that belongs to no transaction."""
         return not self.attributes & (TRANSACTIONAL_FLAG | CONTROL_FLAG)
 
     @property
@@ -172,8 +175,10 @@ class RecordBatch:
         return decompress(codec, self.buffer[HEADER_BYTES:], max_decompressed_bytes)
 
     def records(self, max_decompressed_bytes: int = DEFAULT_MAX_DECOMPRESSED_BYTES) -> Iterator[Record]:
-        """Yields the records in order. Raises DecodeError, before the first, if the batch does not hold exactly as many
-        as it says."""
+        """Yields the batch's records in order.
+
+        Raises DecodeError before the first record if their number differs from the header's count.
+        """
         if self.records_count < 0:
             raise DecodeError(f"batch of {self.records_count} records")
         base_offset, base_timestamp, base_sequence = self.base_offset, self.base_timestamp, self.base_sequence
@@ -200,12 +205,15 @@ class RecordBatch:
 
 
 def int64(value: int) -> int:
-    """Wraps a sum to 64 bits, for logs that contain such timestamps. Validation rejects new ones."""
+    """Wraps a value around to a signed 64-bit integer.
+
+    This is needed for stored timestamps that overflow; validation rejects new ones.
+    """
     return value if -(2**63) <= value < 2**63 else (value + 2**63) % 2**64 - 2**63
 
 
 def iter_batches(buffer: Buffer, *, partial_tail: bool = False) -> Iterator[RecordBatch]:
-    """The batches of a buffer in order.
+    """Yields the record batches in a buffer.
 
     An invalid size or magic, or bytes after the last whole batch, are a DecodeError; with `partial_tail` an incomplete
     last batch ends the iteration instead, as it does in fetched data and in Kafka's MemoryRecords.

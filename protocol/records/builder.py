@@ -1,8 +1,8 @@
 """Writing record batches: for the coordinators, the metadata log, the cleaner and tests.
 
-A RecordsBuilder collects encoded records and seals them under one header; offsets rise, by one unless told otherwise,
-and the base timestamp is that of the first record, as Kafka's clients write it. Producers' batches are stored as they
-are, without a builder. Kafka's counterpart: MemoryRecordsBuilder, and for the batches of one control record
+A RecordsBuilder collects encoded records and puts one header before them. Offsets increase by one unless they are
+given, and the base timestamp is that of the first record, as Kafka's clients write it. Producers' batches are stored as
+they are, without a builder. Kafka's counterpart: MemoryRecordsBuilder, and for the batches of one control record
 MemoryRecords.with...; KIP-98, KIP-595, KIP-630.
 """
 
@@ -40,11 +40,11 @@ from protocol.wire import Buffer
 PREFIX: Final = Struct(">qiibI")
 """Base offset, batch length, leader epoch, magic and CRC: the fields that the CRC does not cover."""
 COVERED: Final = Struct(">hiqqqhii")
-"""The rest of the header, from the attributes on."""
+"""The batch header's fields that the CRC covers: the attributes and everything after them."""
 
 
 class RecordsBuilder:
-    """One batch under construction. `append` until `build`; a builder is used once."""
+    """Builds one record batch. Call `append` for each record and then `build`; a builder cannot be reused."""
 
     __slots__ = (
         "attributes",
@@ -77,7 +77,10 @@ class RecordsBuilder:
         partition_leader_epoch: int = NO_PARTITION_LEADER_EPOCH,
         delete_horizon_ms: int | None = None,
     ) -> None:
-        """`log_append_time` makes it a LogAppendTime batch of that time, else it is a CreateTime one."""
+        """Starts an empty batch.
+
+        Its timestamp type is LogAppendTime if `log_append_time` is given, and otherwise CreateTime.
+        """
         self.attributes = (
             compression
             | (TIMESTAMP_TYPE_FLAG if log_append_time is not None else 0)
@@ -97,7 +100,7 @@ class RecordsBuilder:
         self.partition_leader_epoch = partition_leader_epoch
         self.parts: list[bytes] = []
         self.size = HEADER_BYTES
-        """Bytes so far, before compression."""
+        """The size of the batch so far, before compression."""
 
     @property
     def records_count(self) -> int:
@@ -131,7 +134,10 @@ class RecordsBuilder:
         return self.append(timestamp, encode_control_key(record_type), value)
 
     def build(self) -> bytes:
-        """The finished batch. One without records keeps its offsets and producer state, as compaction leaves them."""
+        """Returns the encoded batch.
+
+        A batch without records keeps its offsets and producer state, like an empty batch left by compaction.
+        """
         codec = self.attributes & 0x07
         payload = b"".join(self.parts)
         if codec and self.parts:
@@ -152,7 +158,10 @@ class RecordsBuilder:
 
 
 def seal(base_offset: int, partition_leader_epoch: int, covered: Buffer, payload: Buffer) -> bytes:
-    """The 21 bytes that go before `covered` (40 bytes of header) and `payload`."""
+    """Returns the first 21 bytes of a batch, including its length and CRC.
+
+    `covered` is the other 40 bytes of the header, and `payload` is the records.
+    """
     length = HEADER_BYTES - LOG_OVERHEAD_BYTES + len(payload)
     crc = crc32c(payload, crc32c(covered), 0)
     return PREFIX.pack(base_offset, length, partition_leader_epoch, CURRENT_MAGIC, crc)
@@ -175,10 +184,10 @@ def build_batch(
     delete_horizon_ms: int | None = None,
     max_timestamp: int | None = None,
 ) -> bytes:
-    """A batch of records at their own offsets.
+    """Encodes records as one batch, keeping each record's offset.
 
-    `base_offset` and `last_offset` widen its range beyond the records, and `max_timestamp` overrides theirs, as it is
-    left by compaction; with no records all three are needed.
+    `base_offset` and `last_offset` widen the batch's range beyond its records, and `max_timestamp` overrides the
+    records' maximum, as compaction needs. If there are no records, all three are required.
     """
     items = list(records)
     builder = RecordsBuilder(
@@ -213,7 +222,7 @@ def build_end_transaction_marker(
     base_offset: int = 0,
     partition_leader_epoch: int = NO_PARTITION_LEADER_EPOCH,
 ) -> bytes:
-    """The batch that ends a producer's transaction in a partition."""
+    """Encodes the control batch that commits or aborts a producer's transaction in a partition."""
     record = _marker_record(marker)
     covered = COVERED.pack(MARKER_ATTRIBUTES, 0, timestamp, timestamp, producer_id, producer_epoch, NO_SEQUENCE, 1)
     return seal(base_offset, partition_leader_epoch, covered, record) + covered + record

@@ -40,7 +40,10 @@ DEFAULT_LEVELS: Final = {CompressionType.GZIP: -1, CompressionType.LZ4: 9, Compr
 """The defaults of compression.gzip.level, compression.lz4.level and compression.zstd.level."""
 
 DEFAULT_MAX_DECOMPRESSED_BYTES: Final = 64 * 1024 * 1024
-"""Enough for a batch of max.message.bytes at a ratio of 60, while a decompression bomb costs only tens of ms."""
+"""The default limit on a batch's decompressed size.
+
+It allows a batch of max.message.bytes at a ratio of 60, while a decompression bomb costs only tens of milliseconds.
+"""
 
 _U32_LE = Struct("<I")
 _U32_BE = Struct(">I")
@@ -52,7 +55,10 @@ _ZSTD_MAGIC: Final = 0xFD2FB528
 _ZSTD_BLOCK_BYTES_MAX: Final = 128 * 1024
 _ZSTD_WINDOW_BYTES_MAX: Final = 1 << 27
 _ZSTD_KEPT_BYTES_MAX: Final = 4 * 1024 * 1024
-"""Enough for the window of 2 MB that the default level declares."""
+"""The most memory that a zstd decompressor may hold and still be kept for reuse.
+
+It is enough for the 2 MB window of the default level.
+"""
 _GZIP_MEMBERS_MAX: Final = 64
 
 
@@ -79,7 +85,10 @@ def _too_large(codec: str, max_bytes: int) -> DecodeError:
 
 
 def _blocks_max(size: int) -> int:
-    """How many blocks `size` compressed bytes may hold: far more than any encoder writes, too few to waste time on."""
+    """Returns the maximum number of blocks accepted in `size` compressed bytes.
+
+    The limit is far above what any encoder writes, but keeps crafted input from wasting time.
+    """
     return size // 16 + 64
 
 
@@ -187,7 +196,10 @@ def _xerial_chunks(view: memoryview) -> list[memoryview]:
 
 
 def _snappy_size(chunk: memoryview) -> int:
-    """Returns a raw block's declared size if it is plausible: a 3-byte copy produces at most 64 bytes."""
+    """Returns the decompressed size that a raw snappy block declares.
+
+    Raises DecodeError if that size is impossible, given that a 3-byte copy produces at most 64 bytes.
+    """
     size = shift = 0
     for byte in chunk[:5]:
         size |= (byte & 0x7F) << shift
@@ -206,7 +218,7 @@ def _snappy_size(chunk: memoryview) -> int:
 
 @cache
 def _import_lz4() -> Any:
-    """Returns the package, or None if it is not installed. cramjam, which is slower, then takes its place."""
+    """Returns the `lz4` package, or None if it is not installed. The slower cramjam is then used instead."""
     try:
         import lz4.block
         import lz4.frame
@@ -233,7 +245,10 @@ def _compress_lz4(data: Buffer, level: int | None) -> bytes:
 
 
 def lz4_block_decompressor() -> Callable[[bytes, int], bytes] | None:
-    """Returns the library's function for a single block, which the produce fast path calls from C."""
+    """Returns lz4's function that decompresses a single block, or None if lz4 is not installed.
+
+    The produce fast path calls it from C.
+    """
     lz4 = _import_lz4()
     return None if lz4 is None else lz4.block.decompress
 
@@ -287,7 +302,10 @@ def with_lz4_header_checksum(data: Buffer) -> bytes:
 
 
 def _lz4_frame(view: memoryview) -> tuple[int, int]:
-    """Returns the frame's end and its maximum decompressed size. It rejects the same frames as Kafka's reader."""
+    """Returns an lz4 frame's end position and its maximum decompressed size.
+
+    Raises DecodeError for the same frames that Kafka's reader rejects.
+    """
     if len(view) < 7 or _U32_LE.unpack_from(view)[0] != _LZ4_MAGIC:
         raise DecodeError("not an lz4 frame")
     flags, descriptor = view[4], view[5]
@@ -318,7 +336,9 @@ def _lz4_frame(view: memoryview) -> tuple[int, int]:
 
 
 class _IdleDecompressors(threading.local):
-    """Creating a zstd decompressor takes longer than decompressing a small batch, so each thread keeps its last one."""
+    """Keeps each thread's last zstd decompressor for reuse, because creating one takes longer than decompressing a
+    small batch.
+    """
 
     zstd: ZstdDecompressor | None = None
 

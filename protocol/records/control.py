@@ -21,7 +21,9 @@ from protocol.errors import DecodeError
 _KEY: Final = Struct(">hh")
 _MARKER_VALUE: Final = Struct(">hi")
 _USUAL_MARKER: Final = Struct(">7sh3sib")
-"""A whole record: all before the type, the type, all before the coordinator's epoch, the epoch, the header count."""
+"""The layout of a transaction marker record as coordinators write it: constant bytes, the type, constant bytes, the
+coordinator epoch, and the header count.
+"""
 USUAL_MARKER_BYTES: Final = _USUAL_MARKER.size
 
 
@@ -37,7 +39,7 @@ class ControlRecordType(IntEnum):
 
 
 class EndTransactionMarker(NamedTuple):
-    """The marker's decision and the epoch of the coordinator that took it."""
+    """A transaction marker: commit or abort, and the epoch of the coordinator that decided it."""
 
     is_commit: bool
     coordinator_epoch: int
@@ -49,8 +51,10 @@ def encode_control_key(record_type: ControlRecordType) -> bytes:
 
 
 def decode_control_key(key: bytes | None) -> ControlRecordType:
-    """Returns the record's type, which is UNKNOWN for one that is newer than this software. Raises DecodeError if this
-    is not a control record's key."""
+    """Returns the type in a control record's key, or UNKNOWN for a type that is newer than this software.
+
+    Raises DecodeError if the key is malformed.
+    """
     if key is None or len(key) < _KEY.size:
         raise DecodeError("the key of a control record has 4 bytes")
     version, number = _KEY.unpack_from(key)
@@ -63,15 +67,18 @@ def decode_control_key(key: bytes | None) -> ControlRecordType:
 
 
 def encode_end_transaction_marker(marker: EndTransactionMarker) -> tuple[bytes, bytes]:
-    """(key, value)"""
+    """Returns the key and the value of a transaction marker's control record."""
     record_type = ControlRecordType.COMMIT if marker.is_commit else ControlRecordType.ABORT
     return encode_control_key(record_type), _MARKER_VALUE.pack(0, marker.coordinator_epoch)
 
 
 @lru_cache(maxsize=256)
 def decode_usual_marker(records: bytes) -> EndTransactionMarker | None:
-    """Decodes the records of a batch if they are one marker as coordinators write it, with the batch's timestamp. A
-    follower decodes a marker for every transaction, and few of them differ."""
+    """Decodes a batch's records if they are a single transaction marker in the layout that coordinators write;
+    otherwise returns None.
+
+    Results are cached, because a follower decodes a marker for every transaction, and few of them differ.
+    """
     if len(records) != _USUAL_MARKER.size:
         return None
     head, record_type, middle, coordinator_epoch, headers = _USUAL_MARKER.unpack(records)

@@ -1,7 +1,7 @@
 """The checksum of batches, CRC-32C, from the compiled part of the package crc32c.
 
-Importing the package itself loads a command line and looks up its own version, a tenth of the start of a node. Where
-the package is built in another way than today, it is imported as a whole.
+Importing the whole package would load its command line tool and look up its version, which takes a tenth of a node's
+startup time. If the compiled module is not found in its usual place, the whole package is imported.
 """
 
 from __future__ import annotations
@@ -26,4 +26,4 @@ def _load() -> Any:
 
 
 crc32c: Final[Callable[..., int]] = _load().crc32c
-"""(data, checksum of the preceding data) -> checksum"""
+"""Computes a CRC-32C. The optional second argument is the checksum of the preceding data."""

@@ -1,5 +1,8 @@
-"""The fetched data of one partition as a consumer sees it: from its position on, without control batches and, under
-read_committed, without aborted records. Pure. Counterpart: CompletedFetch."""
+"""Filters one partition's fetched data as a consumer does.
+
+It skips control batches and, under read_committed, aborted records. This module does no I/O. Counterpart:
+CompletedFetch.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ NO_EPOCH: Final = -1
 
 
 class Fetched(NamedTuple):
-    """Records of one partition, an error, or the end of the log."""
+    """The result of a fetch for one partition: records, an error, or the end of the log."""
 
     partition: TopicPartition
     start: int
@@ -29,7 +32,10 @@ class Fetched(NamedTuple):
     is_at_end: bool = False
     """Whether the log had nothing from `start` on."""
     is_truncated: bool = False
-    """Whether a new leader lacks fetched records, from `start` on. Reading continues there."""
+    """Whether the log was truncated: a new leader lacks already fetched records from `start` on.
+
+    Reading continues at `start`.
+    """
 
 
 def next_offset(fetched: Fetched) -> int:
@@ -38,7 +44,10 @@ def next_offset(fetched: Fetched) -> int:
 
 
 def next_position(fetched: Fetched) -> tuple[int, int]:
-    """Returns `next_offset`, and the leader epoch of the batch before it or NO_EPOCH. Raises DecodeError."""
+    """Returns the offset after the last whole batch, and that batch's leader epoch or NO_EPOCH.
+
+    Raises DecodeError for damaged batches.
+    """
     offset, epoch = fetched.start, NO_EPOCH
     for batch in iter_batches(fetched.data, partial_tail=True):
         if batch.next_offset > offset:
@@ -47,9 +56,11 @@ def next_position(fetched: Fetched) -> tuple[int, int]:
 
 
 def batches_of(fetched: Fetched, *, checks_crc: bool = True) -> Iterator[RecordBatch]:
-    """Yields the batches that have records to read. The first of them may begin with some from before the start.
+    """Yields the fetched data batches, skipping control batches and aborted transactions. The first batch may include
+    records from before the fetch offset.
 
-    Raises DecodeError at the first batch that is damaged."""
+    Raises DecodeError at the first batch that is damaged.
+    """
     aborted = list(fetched.aborted)
     heapify(aborted)
     aborting: set[int] = set()

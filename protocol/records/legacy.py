@@ -39,17 +39,19 @@ from protocol.wire import Buffer
 _HEADER: Final = Struct(">qiIbb")
 _MAGIC_POSITION: Final = 16
 _FIELDS_POSITIONS: Final = (18, 26)
-"""Where the key's length stands, by magic."""
+"""The position of the key length in a legacy message, indexed by magic."""
 
 
 class LegacyRecordBatch(RecordBatch):
-    """One message, or a wrapper, with the interface of a batch. Fields that the old formats lack have their null
-    values."""
+    """A message of format 0 or 1, or a compressed wrapper of several, with the interface of a `RecordBatch`.
+
+    Fields that the old formats lack have their null values.
+    """
 
     __slots__ = ()
 
     def __init__(self, buffer: memoryview, position: int = 0) -> None:
-        """`buffer` holds exactly one message."""
+        """Reads the message's header. `buffer` must hold exactly one message."""
         self.base_offset, self.batch_length, self.crc, self.magic, attributes = _HEADER.unpack_from(buffer)
         self.attributes = attributes & (COMPRESSION_MASK | (TIMESTAMP_TYPE_FLAG if self.magic else 0))
         self.buffer = buffer
@@ -78,7 +80,7 @@ class LegacyRecordBatch(RecordBatch):
         return crc32(self.buffer[_MAGIC_POSITION:]) == self.crc
 
     def payload(self, max_decompressed_bytes: int = DEFAULT_MAX_DECOMPRESSED_BYTES) -> Buffer:
-        """The messages: this one, or those within a wrapper."""
+        """Returns the encoded messages: this message itself, or the decompressed content if it is a wrapper."""
         codec = self.compression
         if codec == CompressionType.NONE:
             return self.buffer

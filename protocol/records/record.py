@@ -20,7 +20,7 @@ from protocol.wire import Buffer, decode_varint, decode_varlong, encode_varint
 
 Header: TypeAlias = tuple[str, bytes | None]
 RawRecord: TypeAlias = tuple[int, int, bytes | None, bytes | None, list[Header]]
-"""offset delta, timestamp delta, key, value, headers"""
+"""A decoded record as a tuple: offset delta, timestamp delta, key, value, headers."""
 
 NO_TIMESTAMP: Final = -1
 NO_SEQUENCE: Final = -1
@@ -42,7 +42,7 @@ class Record(msgspec.Struct, gc=False):
 
 
 def increment_sequence(sequence: int, increment: int) -> int:
-    """Sequences run from 0 to 2^31 - 1 and then start again at 0."""
+    """Adds to a producer sequence number, wrapping around to 0 after 2^31 - 1."""
     return (sequence + increment) & SEQUENCE_MAX
 
 
@@ -73,7 +73,7 @@ def _add_nullable(parts: list[Buffer], value: Buffer | None) -> None:
 
 
 def decode_records_pure(data: Buffer, count: int) -> list[RawRecord]:
-    """Decode `count` records that fill `data` exactly."""
+    """Decodes `count` records in pure Python. Raises DecodeError unless they fill `data` exactly."""
     payload = bytes(data)
     size = len(payload)
     records: list[RawRecord] = []

@@ -47,7 +47,7 @@ FAULT_TEXTS: Final = {
 
 
 class RecordFault(NamedTuple):
-    """A readable record that breaks a rule: its place in the batch, the rule, and its timestamp."""
+    """A well-formed record that breaks a topic rule: its index in the batch, the rule, and its timestamp."""
 
     batch_index: int
     kind: int
@@ -75,7 +75,9 @@ def walk_records(
     require_key: bool = False,
     faults_max: int = 1000,
 ) -> tuple[int, Sequence[RecordFault]]:
-    """(largest timestamp or -1, records that break a rule, at most `faults_max` of them).
+    """Validates a batch's records, and returns the largest timestamp (or -1) and the records that break a topic rule.
+
+    At most `faults_max` such records are returned. Raises MalformedRecordsError if the structure is broken.
 
     A timestamp of -1 means none and is always in range.
     """
@@ -96,7 +98,10 @@ def walk_pure(
     require_key: bool,
     faults_max: int,
 ) -> tuple[int, int, int, list[tuple[int, int, int]] | None]:
-    """Returns (fault, index of the faulty record, largest timestamp, broken rules or None), like _native.walk."""
+    """Validates a batch's records in pure Python, exactly like `_native.walk`.
+
+    Returns (fault code, index of the faulty record, largest timestamp, broken rules or None).
+    """
     largest = NO_TIMESTAMP
     found: list[tuple[int, int, int]] = []
     data = bytes(payload)
@@ -131,7 +136,8 @@ def walk_pure(
 
 
 def _walk_plain_record(data: bytes, position: int, index: int) -> tuple[int, bool, int] | None:
-    """Returns (timestamp delta, has a key, next position) of a valid record, or None if it needs the general path.
+    """Validates a simple record on a fast path, and returns (timestamp delta, has a key, next position). Returns None
+    if the record needs the general path.
 
     Only the end is checked: if the fields end exactly where the length says, every read was within the record.
     """
@@ -189,7 +195,7 @@ def _walk_plain_record(data: bytes, position: int, index: int) -> tuple[int, boo
 
 
 def _walk_record(data: bytes, position: int, end: int, index: int, base_timestamp: int) -> tuple[int, int, bool]:
-    """(fault, timestamp, has a key)"""
+    """Validates one record, and returns (fault code, timestamp, whether it has a key)."""
     if position >= end:
         return BAD_FIELD, 0, False
     delta, position = _varint(data, position + 1, end, 64)
@@ -228,7 +234,10 @@ def _walk_headers(data: bytes, position: int, end: int) -> int:
 
 
 def _varint(data: bytes, position: int, end: int, bits: int) -> tuple[int, int]:
-    """(value, next position), the position -1 if there is no such varint before `end`."""
+    """Reads a signed varint, and returns its value and the next position.
+
+    The position is -1 if no valid varint ends before `end`.
+    """
     result = shift = 0
     while position < end and shift < bits:
         byte = data[position]
@@ -241,7 +250,9 @@ def _varint(data: bytes, position: int, end: int, bits: int) -> tuple[int, int]:
 
 
 def _skip_nullable(data: bytes, position: int, end: int) -> tuple[int, int]:
-    """(length or -1 for null, position after the bytes or -1)"""
+    """Skips a length-prefixed field, and returns its length (-1 for null) and the next position (-1 if it is
+    malformed).
+    """
     length, position = _varint(data, position, end, 32)
     if position < 0 or length < -1 or length > end - position:
         return -1, -1
@@ -249,7 +260,10 @@ def _skip_nullable(data: bytes, position: int, end: int) -> tuple[int, int]:
 
 
 def decode_records(payload: Buffer, count: int) -> list[RawRecord]:
-    """All records of a payload, which they must fill exactly; deltas as they are."""
+    """Decodes the records of a batch's payload, which they must fill exactly.
+
+    Offsets and timestamps stay relative to the batch.
+    """
     if _native is None:
         return decode_records_pure(payload, count)
     records = _native.decode(payload, count)
@@ -261,4 +275,7 @@ def decode_records(payload: Buffer, count: int) -> list[RawRecord]:
 
 NATIVE: Final = _native is not None
 walk: Final = walk_pure if _native is None else _native.walk
-"""See `walk_pure`. `walk_records` converts its result to an exception or objects."""
+"""The record validator: the C version if it is available, otherwise `walk_pure`.
+
+`walk_records` converts its result to an exception or objects.
+"""

@@ -35,7 +35,10 @@ class BearerMessage(NamedTuple):
 
 
 def encode_bearer(token: str, extensions: Mapping[str, str]) -> bytes:
-    """Raises ValueError where the name or the value of an extension cannot be sent."""
+    """Encodes the client's first OAUTHBEARER message.
+
+    Raises ValueError if an extension's name or value is not allowed.
+    """
     for key, value in extensions.items():
         if key == "auth" or not re.fullmatch(_KEY, key) or not re.fullmatch(_VALUE, value):
             raise ValueError(f"the SASL extension {key} cannot be sent")

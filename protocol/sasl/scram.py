@@ -1,4 +1,4 @@
-"""SCRAM as Kafka speaks it: the messages of an exchange, and the keys and proofs in them. Nothing here keeps a state.
+"""SCRAM as Kafka implements it: stateless functions for the messages of an exchange, and for their keys and proofs.
 
     client  n,,n=alice,r=CLIENT                        (n,,n=TOKEN_ID,r=CLIENT,tokenauth=true with a delegation token)
     server  r=CLIENTSERVER,s=SALT,i=4096
@@ -6,8 +6,8 @@
     server  v=SIGNATURE
 
 Passwords are taken as they are in UTF-8, without SASLprep, as Kafka's clients and tools do. Names may have any
-character, as in RFC 5802, where Kafka's servers take ASCII alone. Channel binding is refused.
-Counterpart: ScramMessages, ScramFormatter, ScramMechanism (RFC 5802, RFC 7677, KIP-84, KIP-48).
+character, as in RFC 5802, whereas Kafka's servers accept only ASCII. Channel binding is refused. Counterpart:
+ScramMessages, ScramFormatter, ScramMechanism (RFC 5802, RFC 7677, KIP-84, KIP-48).
 """
 
 from __future__ import annotations
@@ -22,10 +22,12 @@ from protocol.errors import DecodeError
 
 MIN_ITERATIONS: Final = 4096
 MAX_ITERATIONS: Final = 16384
-"""Kafka's bound for what its clients may store."""
+"""The highest SCRAM iteration count that Kafka lets clients store."""
 MAX_ITERATIONS_OF_OTHERS: Final = 1_000_000
-"""The most that a client accepts from a server. ZooKeeper had no limit, so some users exceed Kafka's; but a malicious
-server must not keep a client busy indefinitely."""
+"""The highest SCRAM iteration count that a client accepts from a server.
+
+ZooKeeper had no limit, so some users exceed Kafka's; but a malicious server must not keep a client busy indefinitely.
+"""
 TOKEN_AUTH: Final = "tokenauth"
 
 _SASL_NAME: Final = r"(?:[^\x00,=]|=2C|=3D)+"
@@ -44,7 +46,7 @@ _LETTERS: Final = "0123456789abcdefghijklmnopqrstuvwxyz"
 class ScramMechanism(NamedTuple):
     name: str
     type: int
-    """Its number in requests and in records."""
+    """The mechanism's number in requests and metadata records."""
     hash_name: str
     key_bytes: int
 
@@ -90,7 +92,7 @@ class ClientFinal(NamedTuple):
 
 
 def as_text(random_bytes: bytes) -> str:
-    """Returns random bytes in the letters of Kafka's nonces and salts."""
+    """Encodes random bytes in base 36, the alphabet of Kafka's nonces and salts."""
     number, letters = int.from_bytes(random_bytes, "big"), []
     while number:
         number, digit = divmod(number, 36)
@@ -178,7 +180,10 @@ def server_final(signature: bytes) -> bytes:
 
 
 def read_server_final(data: bytes) -> bytes:
-    """Returns the server's signature. Raises DecodeError where the message holds none, but an error."""
+    """Returns the signature in the server's final SCRAM message.
+
+    Raises DecodeError if the message is malformed or reports an error.
+    """
     match = _SERVER_FINAL.fullmatch(_text(data))
     if match is None:
         raise DecodeError("the server's final SCRAM message cannot be read")
