@@ -9,7 +9,7 @@ def exponential_delay(first: float, longest: float, doublings: int) -> float:
 
 
 class Backoff:
-    """Counts the failures in a row. The delay doubles with each of them, up to `longest`."""
+    """An exponential backoff: the delay doubles with each consecutive failure, up to `longest`."""
 
     __slots__ = ("_failures", "_first", "_longest")
 

@@ -16,9 +16,9 @@ from typing import Any, Final
 
 HEADER: Final = Struct(">II")
 DESCRIPTORS_PER_GROUP: Final = 128
-"""Linux passes at most 253 at once."""
+"""The number of file descriptors passed in one socket message. Linux allows at most 253."""
 CHANNEL: Final = 0
-"""The child's end is its standard input."""
+"""The file descriptor of the child's end of the socket pair: its standard input."""
 
 _SEND_LOCK: Final = threading.Lock()
 
@@ -27,7 +27,10 @@ decode_message: Final = _pickle.loads
 
 
 def receive_from_node() -> tuple[Any, list[int]]:
-    """Waits for a message and its descriptors. Raises EOFError or OSError if the node is gone. For one thread only."""
+    """Waits for the next message from the parent node, and returns it with its file descriptors.
+
+    Raises EOFError or OSError if the node is gone. Only one thread may call this.
+    """
     size, count = HEADER.unpack(_read(HEADER.size))
     descriptors = _receive_descriptors(count) if count else []
     data = _read(size)
@@ -37,7 +40,7 @@ def receive_from_node() -> tuple[Any, list[int]]:
 
 
 def send_to_node(message: object) -> None:
-    """Raises OSError if the node is gone. Any thread may call it."""
+    """Sends a message to the parent node, from any thread. Raises OSError if the node is gone."""
     data = encode_message(message)
     rest = memoryview(HEADER.pack(len(data), 0) + data)
     with _SEND_LOCK:

@@ -18,7 +18,7 @@ def escape(text: str) -> str:
 
 
 def escape_lines(text: str) -> str:
-    """Like `escape`, but keeps line breaks."""
+    """Escapes every control character in the text except line breaks."""
     return "\n".join(escape(line) for line in text.split("\n"))
 
 
@@ -28,7 +28,9 @@ def escape_surrogates(text: str) -> str:
 
 
 def find_escaped(text: str, originals: Iterable[str]) -> str:
-    """Returns the original that `escape_surrogates` shows as `text`, or else `text` itself."""
+    """Reverses `escape_surrogates`: returns the item of `originals` whose escaped form is `text`, or `text` if there is
+    none.
+    """
     return next((each for each in originals if escape_surrogates(each) == text), text)
 
 

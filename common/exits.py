@@ -7,15 +7,15 @@ from typing import Final
 
 OK: Final = 0
 FAILED: Final = 1
-"""It failed while it ran."""
+"""The exit code of a command that started but failed."""
 UNUSABLE: Final = 2
-"""The command line or the configuration cannot be used."""
+"""The exit code for an invalid command line or configuration."""
 SIGNALLED: Final = 128
-"""A process ended by a signal exits with this plus the signal's number, as in shells."""
+"""The base of the exit code after a signal: the signal's number is added to it, as in shells."""
 
 
 def unusable(what: str, why: object) -> int:
-    """Prints the reason on standard error, and returns the exit code."""
+    """Prints on standard error why some input is unusable, and returns the exit code `UNUSABLE`."""
     from common.escaping import escape_lines
 
     sys.stderr.write("\n  ".join([f"barnabas: {what}:", *escape_lines(str(why)).split("\n")]) + "\n")

@@ -13,13 +13,15 @@ _AUTHORITY: Final = re.compile(r"(\[[0-9a-fA-F:.%]+\]|[^:\[\]/@]+)(?::(\d{1,5}))
 
 @lru_cache(64)
 def host_name(authority: str) -> str | None:
-    """Returns the name in a Host header, without brackets and port; None where it is none."""
+    """Returns the host name in a Host header, without brackets and port, or None if the header is malformed."""
     found = _AUTHORITY.fullmatch(authority)
     return None if found is None else found[1].strip("[]").rstrip(".").lower()
 
 
 def is_own(name: str, names: Collection[str]) -> bool:
-    """Returns whether a host name can only mean this server. An IP address cannot be rebound."""
+    """Whether a host name can only mean this server: it is in `names`, is localhost, or is an IP address, which DNS
+    rebinding cannot affect.
+    """
     if name in names or name == "localhost" or name.endswith(".localhost"):
         return True
     return _is_ip_address(name)

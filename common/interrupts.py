@@ -19,7 +19,10 @@ _steps: Final[list[Callable[[], object]]] = []
 
 
 def end_at_ctrl_c() -> None:
-    """Called once before a command starts. If the parent process ignores Ctrl-C, it stays ignored."""
+    """Installs a handler that makes Ctrl-C exit the process.
+
+    Call it once before a command starts. If the parent process ignores Ctrl-C, it stays ignored.
+    """
     if signal.getsignal(signal.SIGINT) is not signal.SIG_IGN:
         signal.signal(signal.SIGINT, _end)
 

@@ -1,6 +1,7 @@
-"""Says which nodes share a machine, and how well replicas are spread over machines and racks. Pure.
+"""Determines which nodes share a machine, and how well replicas are spread over machines and racks.
 
-Placement, plans, failover and `doctor` all use it. Apache Kafka knows only racks.
+Replica placement, reassignment plans, failover and `doctor` all use this module, which does no I/O. Apache Kafka knows
+only racks.
 """
 
 from __future__ import annotations
@@ -10,13 +11,14 @@ from itertools import combinations
 from typing import NamedTuple, TypeAlias
 
 Machine: TypeAlias = str | int
-"""A host name, or the id of a node that counts as a machine by itself."""
+"""Identifies a machine: by host name, or by node id for a node that counts as a machine of its own."""
 
 
 def find_machines(hosts: Mapping[int, str | None]) -> dict[int, Machine]:
-    """Returns each node's machine. `hosts` are those of the listener between brokers, or None where unknown.
+    """Returns the machine of each node, given its host on the inter-broker listener (None if unknown).
 
-    If all hosts are equal, as in a test or behind one proxy, they say nothing, and each node counts by itself.
+    If all hosts are equal, as in a test or behind one proxy, they carry no information, and each node counts as its own
+    machine.
     """
     names = {node: host.lower().removesuffix(".") for node, host in hosts.items() if host}
     are_all_equal = len(set(names.values())) < 2
@@ -24,7 +26,7 @@ def find_machines(hosts: Mapping[int, str | None]) -> dict[int, Machine]:
 
 
 def group_by_machine(machines: Mapping[int, Machine]) -> dict[Machine, list[int]]:
-    """Returns the nodes of each machine. Both are in order of the ids."""
+    """Returns the node ids on each machine, in ascending order. The machines are ordered by their lowest node id."""
     groups: dict[Machine, list[int]] = {}
     for node in sorted(machines):
         groups.setdefault(machines[node], []).append(node)
@@ -32,7 +34,10 @@ def group_by_machine(machines: Mapping[int, Machine]) -> dict[Machine, list[int]
 
 
 class Overlap(NamedTuple):
-    """The numbers of pairs of replicas that share a machine, and a rack. Less is better, and machines come first."""
+    """How many pairs of a partition's replicas share a machine, and how many share a rack.
+
+    Lower is better, and machines matter more than racks.
+    """
 
     machines: int
     racks: int
@@ -71,7 +76,9 @@ class Topology:
         return Overlap(machines, racks)
 
     def keeps_spread(self, replicas: Iterable[int], source: int, target: int) -> bool:
-        """Whether moving one of the replicas leaves them on as many machines and racks, and no less evenly."""
+        """Whether moving a replica from broker `source` to `target` keeps the replicas spread at least as well over
+        machines and racks.
+        """
         if self._is_flat:
             return True
         others = [each for each in replicas if each != source]
@@ -79,7 +86,9 @@ class Topology:
         return joins <= leaves and (leaves.racks > 0 or joins.racks == 0)
 
     def find_better_moves(self, replicas: Sequence[int], targets: Iterable[int]) -> list[tuple[int, int]]:
-        """Returns the source and target of each move that spreads the replicas further."""
+        """Returns each move of one replica, as (source broker, target broker), that would improve the spread over
+        machines and racks.
+        """
         if not any(self.measure_overlap(replicas)):
             return []
         unused = [each for each in targets if each not in replicas]

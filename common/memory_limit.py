@@ -12,11 +12,15 @@ from pathlib import Path
 from typing import Final
 
 REFRESH_S: Final = 5
-"""In real time, because a simulated node asks thousands of times a second."""
+"""How long the memory limit is cached.
+
+This uses real time, because a simulated node asks thousands of times a second.
+"""
 
 
 def find_memory_limit(root: Path = Path("/")) -> int:
-    """Returns the bytes of the machine, or the limit of a container or service if that is lower.
+    """Returns the memory that this process may use, in bytes: the machine's memory, or a container's or service's limit
+    if that is lower.
 
     A limit can change while the process runs. The files are in memory, so reading them never waits for a disk.
     """
@@ -36,7 +40,10 @@ def _read_limit(root: Path, _period: int) -> int:
 
 
 def _list_limit_files(root: Path) -> Iterator[Path]:
-    """The limits of a cgroup's parents apply too. In a container, only the topmost folder may exist."""
+    """Yields the paths of the memory limit files of this process's cgroup and of its parents, whose limits apply too.
+
+    In a container, only the topmost folder may exist.
+    """
     try:
         lines = os.fsdecode((root / "proc/self/cgroup").read_bytes()).splitlines()
     except OSError:

@@ -9,11 +9,14 @@ from pathlib import Path
 from typing import Final
 
 RELEASE_FILE: Final = "BARNABAS_RELEASE"
-"""In the package for servers, this file lies beside the folder `python`, and has the release's name."""
+"""The name of the file that marks an installation from the server package.
+
+It is next to the folder `python`, and contains the release's name.
+"""
 
 
 def find_package_prefix() -> Path | None:
-    """Returns the folder into which the package for servers has installed this program, if it has."""
+    """Returns the folder in which the server package installed Barnabas, or None for any other kind of installation."""
     release = Path(sys.prefix).parent
     return release.parents[1] if release.parent.name == "releases" and (release / RELEASE_FILE).exists() else None
 

@@ -17,7 +17,7 @@ LOG_AFTER_S: Final = 10.0
 LOG_INTERVAL_S: Final = 60.0
 EXPIRE_AFTER_S: Final = 15.0
 ERRORS_MAX: Final = 100
-"""Other nodes can cause errors, so there must be a limit."""
+"""The maximum number of errors tracked at once. Other nodes can cause errors, so there must be a limit."""
 
 
 class _PeerError:
@@ -36,7 +36,7 @@ class _PeerError:
 
 class PeerErrorLog:
     def __init__(self, logger: logging.Logger, now_s: Callable[[], float]) -> None:
-        """`now_s` returns the time of the monotonic clock."""
+        """Creates an empty error log. `now_s` must return the time of a monotonic clock."""
         self._logger = logger
         self._now_s = now_s
         self._errors: dict[Hashable, _PeerError] = {}
@@ -53,9 +53,12 @@ class PeerErrorLog:
         log_after_s: float = LOG_AFTER_S,
         lasted_s: float | None = None,
     ) -> None:
-        """Reports an error. `subject` and `cause` form a sentence: "controller 2 at host:9093" "cannot be reached". A
-        new cause is logged without waiting for the minute to pass; a new `detail` is not. If separate errors share
-        a key, `lasted_s` is the duration of this one, so that brief ones do not add up."""
+        """Records an ongoing error with a peer, and logs it if a log message is due.
+
+        `subject` and `cause` form a sentence: "controller 2 at host:9093" "cannot be reached". A new cause is logged
+        without waiting for the one-minute interval; a new `detail` is not. If separate errors share a key, `lasted_s`
+        gives the duration of the current error, so that brief errors do not add up.
+        """
         now_s = self._now_s()
         self._forget(now_s)
         error = self._errors.get(key)
@@ -71,7 +74,10 @@ class PeerErrorLog:
             self._logger.log(level, "%s%s", error.describe(now_s), detail)
 
     def resolve(self, key: Hashable, outcome: str) -> None:
-        """Reports that an error is over. `outcome` follows the subject: "is reached again"."""
+        """Records that an error is over, and logs that if the error was logged.
+
+        `outcome` continues the error's subject, as in "is reached again".
+        """
         error = self._errors.pop(key, None)
         if error is not None and error.is_logged:
             self._logger.info("%s %s, after %.0f s", error.subject, outcome, self._now_s() - error.since_s)

@@ -8,7 +8,7 @@ NODE_IDS_APART = 1000
 
 
 def folder_of(directory: str, node_id: int) -> str:
-    """Returns the folder of a node in a log directory of the configuration."""
+    """Returns the subfolder of a configured log directory that one node of `serve --processes` uses."""
     return f"{directory}/node{node_id}"
 
 
@@ -19,6 +19,8 @@ def find_own_folder(directory: str, node_id: int) -> str:
 
 
 def is_in_same_service(node_id: int, other_id: int, log_dirs: Collection[str]) -> bool:
-    """Whether the ids of two nodes on one host, and the other's log directories, are those of one `--processes`."""
+    """Whether two nodes on one host belong to the same `serve --processes`, judging by their ids and the other node's
+    `log_dirs`.
+    """
     has_own_folders = all(each == folder_of(posixpath.dirname(each), other_id) for each in log_dirs)
     return (node_id - other_id) % NODE_IDS_APART == 0 and bool(log_dirs) and has_own_folders

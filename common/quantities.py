@@ -27,13 +27,13 @@ def size_text(size: object) -> str:
 
 
 def _three_digits(number: float) -> str:
-    """Rounds to three significant digits. The parsers below take no exponent."""
+    """Formats a number with three significant digits and no exponent, because this module's parsers accept none."""
     text = f"{number:.3g}"
     return f"{float(text):.9f}".rstrip("0").rstrip(".") if "e" in text else text
 
 
 def count_text(count: object) -> str:
-    """Returns 12345 as 12,345."""
+    """Formats a count with thousands separators: 12345 becomes 12,345."""
     return f"{count:,}"
 
 

@@ -1,4 +1,4 @@
-"""Connects to a host that has several addresses, and reports the failure that says most.
+"""Connects to a host that has several addresses, and reports the most informative failure.
 
 `socket.create_connection` raises the error of the last address. For localhost in a container without IPv6, that is
 "cannot assign requested address", although the cause is that nothing listens on 127.0.0.1. It also waits a whole
@@ -20,7 +20,10 @@ if TYPE_CHECKING:
 NEXT_ADDRESS_S: Final = 0.25
 """How long an attempt runs alone, before the host's next address is tried too."""
 _WAIT_S_MAX: Final = 86_400
-"""A selector rejects very long timeouts. The kernel gives up an attempt much earlier."""
+"""The longest timeout passed to a selector, which rejects very long ones.
+
+The kernel abandons a connection attempt much earlier.
+"""
 
 
 def open_connection(address: tuple[str, int], timeout_s: Callable[[], float]) -> socket.socket:
@@ -75,7 +78,7 @@ def _begin_connecting(family: int, target: Any) -> socket.socket:
 
 
 def _wait_for_attempts(attempts: list[socket.socket], timeout_s: float) -> list[socket.socket]:
-    """Returns the attempts that have succeeded or failed."""
+    """Waits up to `timeout_s` for connection attempts to finish, and returns those that have succeeded or failed."""
     with selectors.DefaultSelector() as selector:
         for attempt in attempts:
             selector.register(attempt, selectors.EVENT_WRITE, attempt)
@@ -83,20 +86,26 @@ def _wait_for_attempts(attempts: list[socket.socket], timeout_s: float) -> list[
 
 
 def connect_http(connection: HTTPConnection) -> None:
-    """Like `connection.connect()`, with the errors of `open_connection`."""
+    """Connects an HTTP connection through `open_connection`, which gives better errors than `connection.connect()`
+    alone.
+    """
     prepare_http(connection)
     connection.connect()
 
 
 def prepare_http(connection: HTTPConnection) -> HTTPConnection:
-    """Returns the connection, which will use `open_connection` when it connects."""
+    """Makes an HTTP connection use `open_connection` when it connects, and returns the connection."""
     # http.client has no public way to supply the socket that also keeps its tunnels and TLS.
     vars(connection)["_create_connection"] = lambda address, timeout_s, *_: open_connection(address, lambda: timeout_s)
     return connection
 
 
 def choose_failure(failures: Sequence[OSError]) -> OSError:
-    """A refusal proves that the host was reached, and a timeout that this machine has a route to it."""
+    """Returns the most informative error among the failed connection attempts to one host.
+
+    A refusal comes first, because it proves that the host was reached, and then a timeout, which shows that there is a
+    route.
+    """
     return next(
         each for kind in (ConnectionRefusedError, TimeoutError, OSError) for each in failures if isinstance(each, kind)
     )

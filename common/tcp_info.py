@@ -1,4 +1,4 @@
-"""Reads the kernel's statistics of a TCP connection. They need Linux 4.10."""
+"""Reads the kernel's statistics of a TCP connection. This needs Linux 4.10 or later."""
 
 from __future__ import annotations
 
@@ -8,27 +8,30 @@ import sys
 from typing import Final, NamedTuple
 
 TCP_INFO_FIELDS: Final = struct.Struct("=68xI48xQ20xI8xQQQ44xI")
-"""tcpi_rtt, tcpi_bytes_acked, tcpi_min_rtt, tcpi_delivery_rate, tcpi_busy_time, tcpi_rwnd_limited and tcpi_snd_wnd of
-`struct tcp_info`."""
+"""The fields read from Linux's `struct tcp_info`: tcpi_rtt, tcpi_bytes_acked, tcpi_min_rtt, tcpi_delivery_rate,
+tcpi_busy_time, tcpi_rwnd_limited and tcpi_snd_wnd.
+"""
 _SIZE_MIN: Final = 184
-"""Linux before 5.4 lacks the last field."""
+"""The smallest usable size of `struct tcp_info`. It excludes tcpi_snd_wnd, which Linux before 5.4 lacks."""
 _NO_ROUND_TRIP: Final = 0xFFFF_FFFF
 
 
 class TcpInfo(NamedTuple):
     acked_bytes: int
     round_trip_s: float
-    """The shortest recent one, which includes no wait in a queue."""
+    """The shortest recent round-trip time, which includes no queueing delay."""
     busy_s: float
-    """For how long the connection has had bytes that were unsent or unacknowledged."""
+    """The total time during which the connection has had unsent or unacknowledged bytes."""
     window_full_s: float
     """The part of `busy_s` in which the peer's receive window allowed no further bytes."""
     window_bytes: int
     """The peer's current receive window; 0 if it is closed or unknown."""
     smoothed_round_trip_s: float
-    """The recent average, which includes waits in queues."""
+    """The recent average round-trip time, which includes queueing delays."""
     delivery_rate: int
-    """In bytes per second, during about one recent round trip with bytes on the way; 0 if it is unknown."""
+    """The recent delivery rate in bytes per second, measured over about one round trip with data in flight; 0 if
+    unknown.
+    """
 
 
 def read_tcp_info(sock: socket.socket | None) -> TcpInfo | None:
