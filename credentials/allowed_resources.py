@@ -28,9 +28,12 @@ ANSWER_BYTES_MAX: Final = 1024 * 1024
 TIMEOUT_S: Final = 10.0
 
 Fetch = Callable[[], bytes]
-"""Reads a resource, and may block. Raises OSError or CredentialsError."""
+"""A function that reads a URL or a file. It may block, and raises OSError or CredentialsError."""
 NewContext = Callable[[], ssl.SSLContext]
-"""Creates a TLS context for each connection, since certificates may have changed. Raises CredentialsError."""
+"""A function that creates a TLS context, or raises CredentialsError.
+
+It is called for each connection, since certificates may have changed.
+"""
 
 
 def check_url(name: str, url: str, properties: Mapping[str, str]) -> None:
@@ -66,7 +69,10 @@ def fetch(
     new_context: NewContext,
     timeout_s: float = TIMEOUT_S,
 ) -> bytes:
-    """Sends one request (POST if there is a body), and returns the response. Raises OSError or CredentialsError."""
+    """Sends one HTTP request (POST if there is a body), and returns the response body.
+
+    Raises OSError or CredentialsError.
+    """
     import http.client  # Slow to import, and rarely needed.
 
     parts = urlsplit(url)

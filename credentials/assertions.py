@@ -1,4 +1,4 @@
-"""JWT assertions: signed with our own key, and exchanged for a bearer token at the issuer.
+"""Creates JWT assertions, which a client signs with its own key and exchanges for a bearer token at the issuer.
 
 An assertion is built from a template, the claims in `sasl.oauthbearer.assertion.claim.*` and the times, or is read from
 a file. Counterpart: JwtBearerJwtRetriever and its AssertionCreators (KIP-1139, RFC 7523).
@@ -36,7 +36,10 @@ CLAIMS: Final = {
 
 
 def assertion_maker(sasl: SaslProperties, now_ms: Callable[[], int]) -> Callable[[], str]:
-    """Returns a function that creates an assertion per request, and may raise OSError. Raises CredentialsError."""
+    """Returns a function that creates or reads a JWT assertion for each token request.
+
+    Raises CredentialsError for unusable settings; the returned function may raise OSError.
+    """
     ready = _file(sasl, READY)
     if ready is not None:
         return lambda: sasl.read(ready).decode("ascii", "replace").strip()

@@ -69,7 +69,7 @@ class BearerToken(NamedTuple):
 
 class BearerSource:
     def __init__(self, sasl: SaslProperties, now_ms: Callable[[], int]) -> None:
-        """Raises CredentialsError."""
+        """Sets up the token source that the SASL properties describe. Raises CredentialsError if they are unusable."""
         self._now_ms = now_ms
         self._share = float(sasl.text(OAUTHBEARER, "sasl.login.refresh.window.factor") or 0.8)
         options = sasl.module(OAUTHBEARER).options
@@ -96,7 +96,7 @@ class BearerSource:
 
     @property
     def is_fresh(self) -> bool:
-        """Whether `token` returns at once."""
+        """Whether the cached token needs no refresh yet, so that `token` returns without blocking."""
         return self._token is not None and self._now_ms() < self._token.renew_ms
 
     @property
@@ -105,7 +105,10 @@ class BearerSource:
         return 0.0 if self._token is None else self._token.expires_ms
 
     def token(self) -> str:
-        """Returns a valid token. May block. Raises AuthenticationError."""
+        """Returns a valid bearer token, refreshing it if that is due, which may block.
+
+        Raises AuthenticationError if there is none.
+        """
         if self._token is None or not self.is_fresh:
             try:
                 self._token = self._read(self._get())
@@ -115,7 +118,10 @@ class BearerSource:
         return self._token.text
 
     def _read(self, text: str) -> BearerToken:
-        """Raises ValueError, whose text never contains the token."""
+        """Parses a JWT for its expiry time.
+
+        Raises ValueError if it is malformed or expired; the message never contains the token.
+        """
         try:
             body = text.split(".")[1]
             claims = json.loads(urlsafe_b64decode(body + "=" * (-len(body) % 4)))

@@ -26,15 +26,15 @@ class Certificate(NamedTuple):
     subject: bytes
     """The subject's distinguished name, in DER."""
     start: tuple[int, bytes]
-    """notBefore, as its ASN.1 tag and content."""
+    """The certificate's notBefore time, as its ASN.1 tag and content."""
     end: tuple[int, bytes]
-    """notAfter, likewise."""
+    """The certificate's notAfter time, as its ASN.1 tag and content."""
     alternative_names: frozenset[tuple[int, bytes]]
     """The subject alternative names, such as host names, each with its tag."""
     is_authority: bool
-    """Whether it is a CA certificate."""
+    """Whether this is a CA certificate."""
     key_algorithm: bytes = b""
-    """The object identifier of its key's algorithm, in DER."""
+    """The object identifier of the public key's algorithm, in DER."""
 
     @property
     def expires(self) -> datetime:
@@ -56,7 +56,7 @@ def _moment(tag: int, content: bytes) -> datetime:
 
 
 def read_certificate(certificate: bytes) -> Certificate:
-    """Takes a certificate in DER form. Raises ValueError."""
+    """Parses a certificate in DER form. Raises ValueError if it is malformed."""
     fields = children(content_of(content_of(certificate)))
     if fields and fields[0][0] == _VERSION:
         del fields[0]

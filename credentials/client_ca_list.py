@@ -18,7 +18,7 @@ from credentials.der import element
 _NEWEST: Final = (3, 15)
 """The last Python release whose SSLContext is known to begin with the pointer to OpenSSL's context."""
 NAMES_BYTES_MAX: Final = 30_000
-"""Java clients reject handshake messages above 32 KB."""
+"""The largest total size of CA names that a listener sends. Java clients reject handshake messages above 32 KB."""
 _SEQUENCE: Final = 0x30
 
 

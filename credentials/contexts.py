@@ -84,10 +84,11 @@ def client_context(properties: Properties, stores: Stores) -> ClientContext:
 def https_context(
     own: Properties, system: Properties, more_trusted: list[str] | None, read: ReadFile
 ) -> ssl.SSLContext:
-    """Returns a context for HTTPS requests from their `own` properties `ssl.*`. Raises CredentialsError.
+    """Returns a TLS context for HTTPS requests, from the `ssl.*` properties in `own`.
 
-    `javax.net.ssl.*` in `system` supplies the stores that are not set. Without a trust store it trusts the system's
-    CAs. `more_trusted` are trusted in any case."""
+    For a store that `own` does not set, the `javax.net.ssl.*` properties in `system` apply. Without a trust store, the
+    system's CAs are trusted. The certificates in `more_trusted` are always trusted too. Raises CredentialsError.
+    """
     properties = dict(own)
     for store in (KEYSTORE, TRUSTSTORE):
         if not any(key.startswith(store) and not key.endswith(".type") for key in own):
@@ -113,8 +114,11 @@ def _context_with_key(properties: Properties, key: KeyEntry | None, trusted: lis
 def _select_key_in_handshake(
     context: ClientContext, properties: Properties, keys: Sequence[KeyEntry], trusted: list[str] | None
 ) -> None:
-    """Python has no callback for client certificates, but it shows each handshake message before OpenSSL acts on it.
-    At the server's request the connection switches to the context with the fitting key."""
+    """Makes a client context choose among several keys when the server requests a certificate.
+
+    Python has no callback for client certificates, but it shows each handshake message before OpenSSL acts on it. At
+    the server's CertificateRequest, the connection switches to the context that has the matching key.
+    """
     chains, others = [[read_pem(each) for each in keys[0].certificates]], []
     for key in keys[1:]:
         with suppress(CredentialsError, ValueError):  # An unusable key must not spoil the usable ones.
@@ -179,8 +183,10 @@ def _load(context: ssl.SSLContext, entry: KeyEntry) -> None:
 
 @contextmanager
 def _in_file(text: str) -> Iterator[str]:
-    """Yields the path of a file with the text. It can be read only once, because on macOS all readers share one
-    position."""
+    """Yields the path of an anonymous temporary file that contains the text.
+
+    The file can be read only once, because on macOS all readers share one position.
+    """
     with _nameless_file() as file:
         file.write(text.encode())
         file.seek(0)

@@ -7,13 +7,13 @@ from __future__ import annotations
 
 
 def content_of(encoded: bytes) -> bytes:
-    """Returns the content of the first element."""
+    """Returns the content of the first DER element in `encoded`."""
     _, start, end = _head(encoded, 0)
     return encoded[start:end]
 
 
 def children(encoded: bytes) -> list[tuple[int, bytes]]:
-    """Returns the tag and content of each consecutive element."""
+    """Splits a sequence of DER elements, and returns the tag and content of each."""
     found: list[tuple[int, bytes]] = []
     position = 0
     while position < len(encoded):

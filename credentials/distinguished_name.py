@@ -24,13 +24,13 @@ _NAMES: Final = {
     "0.9.2342.19200300.100.1.25": "DC",
 }
 _STRINGS: Final = frozenset({0x0C, 0x13, 0x14, 0x16, 0x1B, 0x1C, 0x1E})
-"""The tags of all kinds of strings. Java reads each of them as UTF-8."""
+"""The ASN.1 tags of all string types. Java reads each of them as UTF-8."""
 _ESCAPED: Final = ',=+<>#;"\\'
 _BLANKS: Final = " \r"
 
 
 def name_of(subject: bytes) -> str:
-    """Returns the text of a distinguished name in DER form."""
+    """Formats a DER-encoded distinguished name as text, as Java does."""
     sets = [[_attribute(each) for _, each in children(parts)] for _, parts in children(subject)]
     return ",".join("+".join(attributes) for attributes in reversed(sets))
 

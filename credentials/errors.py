@@ -16,7 +16,7 @@ class HandshakeError(AuthenticationError):
 
 
 class CertificateError(HandshakeError):
-    """This side does not accept the other's certificate."""
+    """Raised when this side of a TLS connection rejects the peer's certificate."""
 
 
 class LoginError(AuthenticationError):

@@ -33,7 +33,10 @@ class ScramLogin:
     """A user's password, with the last salted password cached, since deriving it takes milliseconds."""
 
     def __init__(self, mechanism: ScramMechanism, name: str, password: str, *, is_token: bool = False) -> None:
-        """With `is_token`, name and password are the id and the HMAC of a delegation token."""
+        """Stores a SCRAM user's credentials.
+
+        With `is_token`, `name` and `password` are the id and the HMAC of a delegation token.
+        """
         self.mechanism = mechanism
         self.name = name
         self.is_token = is_token
@@ -49,7 +52,7 @@ class ScramLogin:
 
 class ScramClient:
     def __init__(self, login: ScramLogin, nonce: str) -> None:
-        """`nonce` must be random and new for each exchange."""
+        """Starts the client side of one SCRAM exchange. `nonce` must be random, and new for each exchange."""
         self.mechanism = login.mechanism.name
         self._login = login
         self._first = scram.client_first(login.name, nonce, is_token=login.is_token)

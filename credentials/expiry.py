@@ -15,14 +15,17 @@ class Expiry(NamedTuple):
     is_authority: bool
     expires_ms: int
     lifetime_ms: int | None = None
-    """Only for the key's own certificate, which a program may renew."""
+    """The certificate's total validity period.
+
+    It is set only for the key's own certificate, which a program may renew automatically.
+    """
 
 
 def find_expiries(stores: Stores) -> tuple[Expiry, ...]:
-    """Returns the expiry of the key's certificate, and the first one among the CAs that it depends on.
+    """Returns when the key's certificate expires, and the earliest expiry among the CAs that it depends on.
 
-    A trust store often has expired CAs that nobody uses, or a CA beside its renewal. So only the issuers of the key's
-    certificate count, each by its newest certificate, and the moment at which nothing is trusted any more.
+    A trust store often has expired CAs that nobody uses, or a CA next to its renewal. So only two things count: the
+    issuers of the key's certificate (the newest certificate of each), and the last trusted certificate to expire.
     """
     return _find_expiries(tuple(stores.key.certificates if stores.key else ()), tuple(stores.trusted or ()))
 
@@ -48,7 +51,10 @@ def _find_expiries(chain: tuple[str, ...], trusted: tuple[str, ...]) -> tuple[Ex
 
 @lru_cache(maxsize=16)
 def find_issuers(chain: tuple[str, ...], trusted: tuple[str, ...]) -> tuple[str, ...]:
-    """Returns the trusted certificates that the chain names or contains. It verifies no signature."""
+    """Returns the trusted certificates whose subject appears in the chain as a subject or an issuer.
+
+    Signatures are not verified.
+    """
     names = {name for each in _parse(chain) for name in (each.subject, each.issuer)}
     return tuple(text for text in trusted if any(each.subject in names for each in _parse([text])))
 

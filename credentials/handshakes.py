@@ -26,7 +26,7 @@ _UNKNOWN_SIGNER: Final = frozenset({18, 19, 20, 21})
 
 
 def describe_handshake_error(error: ssl.SSLError, *, is_server: bool) -> str:
-    """Returns the cause as a clause about the peer."""
+    """Describes why a TLS handshake failed, as a clause in which "it" is the peer: "it does not speak TLS"."""
     if isinstance(error, ssl.SSLCertVerificationError):
         whose = "the client's certificate" if is_server else "its certificate"
         if error.verify_code in _UNKNOWN_SIGNER:

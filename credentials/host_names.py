@@ -25,12 +25,15 @@ _IS_ANOTHER: Final = 62
 
 
 class ClientContext(ssl.SSLContext):
-    """Verifies host names as Java does, if `checks_hosts` is set."""
+    """A client's TLS context that verifies host names as Java does, if `checks_hosts` is set."""
 
     checks_hosts = True
     key: KeyEntry | None = None
     alternatives: Sequence[ClientContext] = ()
-    """The same with each other key of the store. A connection switches to one if the server asks for its CA."""
+    """One more context for each further key in the key store.
+
+    A connection switches to an alternative if the server asks for a certificate from that key's CA.
+    """
 
     def wrap_bio(self, incoming: ssl.MemoryBIO, outgoing: ssl.MemoryBIO, *more: Any, **options: Any) -> ssl.SSLObject:
         return super().wrap_bio(incoming, outgoing, *more, **_with_bare_host(options))
@@ -77,7 +80,10 @@ def _check(connection: ssl.SSLObject | ssl.SSLSocket) -> None:
 
 
 def is_for_host(certificate: bytes, host: str) -> bool:
-    """`certificate` is in DER form. An international host name must be in its ASCII (IDNA) form."""
+    """Whether a certificate (in DER form) is valid for the host, by Java's rules.
+
+    An international host name must be in its ASCII (IDNA) form.
+    """
     try:
         read = read_certificate(certificate)
     except ValueError:

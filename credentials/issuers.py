@@ -21,7 +21,10 @@ logger = logging.getLogger(__name__)
 
 
 def issuer_context(sasl: SaslProperties) -> ssl.SSLContext:
-    """Returns the TLS context for the issuer. Reads files. Raises CredentialsError."""
+    """Returns the TLS context for requests to the token issuer.
+
+    This reads files, and raises CredentialsError if the settings are unusable.
+    """
     module = sasl.find_module("OAUTHBEARER")
     options = {} if module is None else {name: text for name, text in module.options.items() if name.startswith("ssl.")}
     if options:

@@ -80,7 +80,7 @@ def text_of_file(data: bytes) -> str:
 
 
 def as_property(module: LoginModule) -> str:
-    """The inverse of `parse_property`."""
+    """Formats a login module as a value of `sasl.jaas.config`. This is the inverse of `parse_property`."""
     options = (f' {key}="{_IN_QUOTES.sub(_escape, value)}"' for key, value in module.options.items())
     return f"{module.name} required{''.join(options)};"
 
@@ -136,7 +136,7 @@ class _Tokens:
         return self._position == len(self._tokens)
 
     def skip(self, sign: str) -> bool:
-        """Consumes the sign if it comes next, and returns whether it did."""
+        """Consumes the punctuation character `sign` if it is the next token, and returns whether it did."""
         if self.is_at_end or self._tokens[self._position] != _Token("sign", sign):
             return False
         self._position += 1

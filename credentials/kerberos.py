@@ -1,4 +1,4 @@
-"""Shared by the client and server sides of GSSAPI: the optional library, and the keytab's location."""
+"""Helpers for both the client and the server side of GSSAPI: importing the optional library, and finding the keytab."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from common.packages import install_command
 from credentials.errors import CredentialsError
 
 NO_LAYER: Final = b"\x01\x00\x00\x00"
-"""The security layer negotiated after the tickets: none."""
+"""The SASL GSSAPI message that selects no security layer, sent after the tickets are exchanged."""
 
 
 def library() -> Any:
-    """Raises CredentialsError."""
+    """Imports and returns the optional `gssapi` package. Raises CredentialsError if it is not installed."""
     try:
         import gssapi
     except (ImportError, OSError):
@@ -22,7 +22,7 @@ def library() -> Any:
 
 
 def keytab_of(options: Mapping[str, str]) -> str | None:
-    """Returns the keytab of a login module; None where it has none."""
+    """Returns the keytab path in a Kerberos login module's options, or None if the module uses no keytab."""
     keytab = options.get("keyTab")
     if options.get("useKeyTab", "false").lower() != "true" or not keytab:
         return None

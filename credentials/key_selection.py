@@ -1,4 +1,4 @@
-"""Chooses among a client's keys by the server's CertificateRequest. Pure.
+"""Chooses among a client's TLS keys according to the server's CertificateRequest.
 
 Java takes the key algorithms in the server's order, and for each the first key with a certificate that one of the named
 CAs has issued. Counterpart: SunX509KeyManagerImpl.chooseClientAlias; RFC 8446, 4.3.2, and RFC 5246, 7.4.4.
@@ -32,11 +32,11 @@ _ALGORITHMS: Final = {
 class CertificateRequest(NamedTuple):
     key_algorithms: list[bytes]
     authorities: set[bytes]
-    """Their distinguished names. A server that names none takes any."""
+    """The distinguished names of the CAs that the server accepts. An empty set means any CA."""
 
 
 def parse_request(message: bytes, *, is_tls_1_3: bool) -> CertificateRequest:
-    """Takes the handshake message with its header. Raises ValueError."""
+    """Parses a TLS CertificateRequest message, including its handshake header. Raises ValueError if it is malformed."""
     _, rest = _split(message[4:], 1)  # The context, or the certificate types.
     if is_tls_1_3:
         extensions = dict(_extensions(_split(rest, 2)[0]))
@@ -55,8 +55,11 @@ def parse_request(message: bytes, *, is_tls_1_3: bool) -> CertificateRequest:
 
 
 def select_key(chains: Sequence[Sequence[Certificate]], request: CertificateRequest, now: datetime) -> int:
-    """Returns the index of the chain to present. Unlike Java, it prefers a valid certificate. If none fits it returns
-    0, so that the server reports an unknown CA and not a missing certificate."""
+    """Returns the index of the certificate chain that the client should present.
+
+    Unlike Java, this prefers a certificate that is currently valid. If no chain matches the request, it returns 0, so
+    that the server reports an unknown CA rather than a missing certificate.
+    """
     fitting = [
         index
         for algorithm in request.key_algorithms
@@ -75,7 +78,7 @@ def _extensions(data: bytes) -> Iterator[tuple[int, bytes]]:
 
 
 def _split(data: bytes, length_bytes: int) -> tuple[bytes, bytes]:
-    """Returns a vector's content, and the bytes after it."""
+    """Splits a length-prefixed TLS vector off the front of `data`, and returns its content and the remaining bytes."""
     end = length_bytes + int.from_bytes(data[:length_bytes], "big")
     if end > len(data):
         raise ValueError("it ends too early")

@@ -12,7 +12,10 @@ STORE_KEYS: Final = (
 SYSTEM_STORE_KEYS: Final = tuple(
     f"javax.net.ssl.{store}{each}" for store in ("trustStore", "keyStore") for each in ("", "Password", "Type")
 )
-"""Java's system properties for the stores that the properties above do not name."""
+"""The names of Java's system properties for key and trust stores.
+
+They apply to a store that the `ssl.*` properties do not set.
+"""
 _OF_ASSERTIONS: Final = (
     *("algorithm", "file", "template.file", "private.key.file", "private.key.passphrase"),
     *(f"claim.{each}" for each in ("aud", "iss", "sub", "exp.seconds", "nbf.seconds", "jti.include")),

@@ -16,7 +16,7 @@ from protocol.schema import Message
 
 
 def login(client: SaslClient) -> Generator[Message, Message, float]:
-    """Yields the authentication requests, and is sent the response to each.
+    """Performs a SASL login as a generator: it yields each request, and the caller sends back the response.
 
     Returns the session lifetime in seconds, which may be infinite. Raises AuthenticationError.
     """

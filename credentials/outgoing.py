@@ -1,7 +1,7 @@
-"""The credentials and the trust of outgoing connections.
+"""The TLS and SASL credentials for outgoing connections.
 
-A node has one `Outgoing` for each kind of listener that it connects to, and a command has one. A node's get new
-properties when keys or certificates change; open connections are not affected.
+A node has one `Outgoing` for each kind of listener that it connects to, and a command has a single one. A node updates
+them when keys or certificates change; open connections are not affected.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ OVER_SASL: Final = frozenset({"SASL_PLAINTEXT", "SASL_SSL"})
 
 
 class SaslClient(Protocol):
-    """The client's side of one exchange."""
+    """The client side of one SASL exchange."""
 
     mechanism: str
 
@@ -36,7 +36,7 @@ class SaslClient(Protocol):
 
 
 Run = Callable[[Callable[[str], SaslClient], str], Awaitable[SaslClient]]
-"""Calls a function on a thread."""
+"""A function that runs a blocking SASL client factory on a thread, given the factory and the host name."""
 
 
 def read_file(path: str) -> bytes:
@@ -54,9 +54,12 @@ class Outgoing:
         stores: Stores | None = None,
         now_ms: Callable[[], int] | None = None,
     ) -> None:
-        """`protocol` is the security protocol. `login` replaces the client login that the properties describe. `run`
-        moves blocking work off an event loop. `stores` are the properties' stores, if already read; `now_ms` selects
-        among several keys. Raises CredentialsError."""
+        """Prepares the credentials for a security protocol. Raises CredentialsError if the properties are unusable.
+
+        `login` replaces the client login that the properties describe. `run` moves blocking work off an event loop.
+        `stores` passes the key and trust stores if they have already been read. `now_ms` is the clock used to prefer a
+        currently valid key.
+        """
         self.protocol = protocol
         self._read = read
         self._now_ms = now_ms
@@ -74,7 +77,7 @@ class Outgoing:
         self._context = self.prepared(properties or {}, stores)
 
     def find_expiries(self) -> tuple[Expiry, ...]:
-        """Returns when the certificates expire with which it was created."""
+        """Returns the expiry times of the certificates that this object was created with."""
         if self._initial_stores is None:
             return ()
         from credentials.expiry import find_expiries
@@ -82,7 +85,10 @@ class Outgoing:
         return find_expiries(self._initial_stores)
 
     def prepared(self, properties: Properties, stores: Stores | None = None) -> ssl.SSLContext | None:
-        """Returns the argument for `adopt`. May read files, on any thread. Raises CredentialsError."""
+        """Builds a TLS context from new properties, to be passed to `adopt`; None without TLS.
+
+        This may read files and may run on any thread. Raises CredentialsError.
+        """
         if self.protocol not in OVER_TLS:
             return None
         from credentials.contexts import client_context  # Only TLS needs it.
@@ -95,7 +101,7 @@ class Outgoing:
         self._context = context
 
     def with_login(self, login: Login | None) -> Outgoing:
-        """Returns the same protocol and trust with another login, or with none."""
+        """Returns a copy with the same security protocol and TLS context, but with another SASL login or none."""
         other = Outgoing()
         other.protocol, other._context, other._login = self.protocol, self._context, login
         return other
@@ -112,11 +118,14 @@ class Outgoing:
         return None if self._login is None else self._login.client(host)
 
     async def sasl_beside(self, host: str) -> SaslClient | None:
-        """Like `sasl`, but does not block the event loop."""
+        """Returns a new SASL exchange for the host, or None without SASL.
+
+        Unlike `sasl`, this runs any blocking work on a thread.
+        """
         if self._login is None or self._login.is_ready or self._run is None:
             return self.sasl(host)
         return await self._run(self._login.client, host)
 
 
 OPEN: Final = Outgoing()
-"""Plaintext without authentication."""
+"""The credentials for plaintext connections without authentication."""

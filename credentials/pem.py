@@ -19,7 +19,10 @@ _ENTRY: Final = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----(.*?)-----END \1-----",
 
 
 def entries(text: str, kind: str) -> list[str]:
-    """Returns the entries whose name ends in `kind`, such as CERTIFICATE, or RSA PRIVATE KEY for PRIVATE KEY."""
+    """Returns the PEM entries in the text whose label ends in `kind`.
+
+    For example, PRIVATE KEY also matches RSA PRIVATE KEY.
+    """
     return [_format_entry(name, body) for name, body in _ENTRY.findall(text) if name.endswith(kind)]
 
 

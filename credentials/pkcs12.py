@@ -46,7 +46,10 @@ class Pkcs12Store(NamedTuple):
 
 
 def read_pkcs12(content: bytes, password: str | None) -> Pkcs12Store:
-    """Raises Pkcs12Error."""
+    """Reads the keys and trusted certificates of a PKCS 12 store.
+
+    Raises Pkcs12Error if it is damaged or the password is wrong.
+    """
     from cryptography.hazmat.primitives.serialization import load_der_private_key
     from cryptography.hazmat.primitives.serialization.pkcs12 import load_pkcs12
 
@@ -74,7 +77,10 @@ def read_pkcs12(content: bytes, password: str | None) -> Pkcs12Store:
 
 
 def _key_bags(content: bytes) -> list[tuple[str, bytes]]:
-    """Returns the keys with their aliases. Parts that are encrypted as a whole hold certificates."""
+    """Returns the alias and the encoded key of each key bag in a PKCS 12 store.
+
+    Parts that are encrypted as a whole are skipped, because they hold certificates.
+    """
     try:
         _version, (_, safe), *_ = children(content_of(content))
         parts = [children(part) for _, part in _sequence(children(safe))]

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from credentials.stores import ReadFile
 
 NewClient = Callable[[str], "SaslClient"]
-"""Creates an exchange for a host name."""
+"""A function that creates the client side of a SASL exchange for a host name."""
 
 
 def _wall_ms() -> int:
@@ -43,7 +43,7 @@ class Login(Protocol):
 
     @property
     def client(self) -> NewClient:
-        """Creates an exchange for a host name. Raises AuthenticationError."""
+        """A function that creates a SASL exchange for a host name, or raises AuthenticationError."""
         ...
 
 
@@ -60,7 +60,10 @@ class NoLogin:
 
 
 class SaslLogin:
-    """See `Login`."""
+    """A configured SASL mechanism with its credentials, which creates an exchange for each connection.
+
+    It implements `Login`.
+    """
 
     def __init__(
         self,
@@ -69,7 +72,10 @@ class SaslLogin:
         draw: Callable[[], bytes] = lambda: os.urandom(16),
         now_ms: Callable[[], int] = _wall_ms,
     ) -> None:
-        """`draw` returns fresh random bytes. Raises CredentialsError."""
+        """Sets up the login for a mechanism, or raises CredentialsError.
+
+        `draw` must return fresh random bytes, for SCRAM nonces.
+        """
         self._source: BearerSource | None = None
         self._asks_others = mechanism == "GSSAPI"
         self.client = self._new_client(sasl, mechanism, draw, now_ms)

@@ -28,12 +28,12 @@ JAAS: Final = "sasl.jaas.config"
 JAAS_FILE: Final = "java.security.auth.login.config"
 ALLOWED_MODULES: Final = "org.apache.kafka.allowed.login.modules"
 DISALLOWED_MODULES: Final = "org.apache.kafka.disallowed.login.modules"
-"""Applies only if the allow-list is not set, as in Kafka."""
+"""The property that lists forbidden login modules. As in Kafka, it applies only if the allow-list is not set."""
 
 
 class SaslProperties:
     def __init__(self, properties: Mapping[str, str], read: ReadFile, listener_name: str | None = None) -> None:
-        """`listener_name` is None for a client."""
+        """Wraps the SASL properties of a listener, or of a client if `listener_name` is None."""
         self.properties = properties
         self.read = read
         self.listener_name = listener_name

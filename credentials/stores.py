@@ -51,21 +51,25 @@ class KeyEntry(NamedTuple):
 class Stores(NamedTuple):
     key: KeyEntry | None
     trusted: list[str] | None
-    """The trusted certificates; None stands for those that the system trusts."""
+    """The trusted certificates in PEM, or None to trust the system's CAs."""
     other_keys: Sequence[KeyEntry] = ()
-    """A client presents one of these if the server names its CA, and not that of `key`."""
+    """The key store's other keys. A client presents one of them instead of `key` if the server asks for its CA."""
 
 
 def read_stores(properties: Properties, read: ReadFile, now_ms: Now | None = None) -> Stores:
-    """Raises CredentialsError."""
+    """Reads the key store and the trust store that the properties name.
+
+    Raises CredentialsError if either is unusable.
+    """
     keys = _key_entries(properties, read, now_ms)
     return Stores(keys[0] if keys else None, trusted_certificates(properties, read), keys[1:])
 
 
 def system_store(store: str, properties: Properties, read: ReadFile) -> dict[str, str]:
-    """Translates Java's `javax.net.ssl.*` into the properties of KEYSTORE or TRUSTSTORE.
+    """Translates Java's `javax.net.ssl.*` properties into `ssl.keystore.*` or `ssl.truststore.*`, according to `store`.
 
-    As in Java, a file that cannot be read counts as not set."""
+    As in Java, a file that cannot be read counts as not set.
+    """
     name = "javax.net.ssl.keyStore" if store == KEYSTORE else "javax.net.ssl.trustStore"
     location = properties.get(name, "")
     if location in ("", "NONE"):

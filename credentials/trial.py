@@ -15,7 +15,10 @@ _TURNS_MAX: Final = 10
 
 
 def check_handshake(client: ssl.SSLContext, server: ssl.SSLContext, host: str | None = None) -> None:
-    """Raises CredentialsError if the handshake fails. A client that verifies host names needs `host`."""
+    """Runs a TLS handshake between two contexts in memory, and raises CredentialsError if it fails.
+
+    A client that verifies host names needs `host`.
+    """
     to_client, to_server = ssl.MemoryBIO(), ssl.MemoryBIO()
     ends = [
         client.wrap_bio(to_client, to_server, server_hostname=host),

@@ -14,13 +14,16 @@ from credentials.outgoing import read_file
 from credentials.stores import read_stores
 
 NewSocket = Callable[[Any, str | None], Any]
-"""Wraps a socket to a host in TLS."""
+"""A function that wraps a socket in TLS, given the socket and the host name."""
 
 _PREFIX: Final = "zookeeper."
 
 
 def tls_to_zookeeper(properties: Mapping[str, str]) -> NewSocket | None:
-    """Returns None where `properties` ask for no TLS. Raises CredentialsError."""
+    """Returns a function that wraps ZooKeeper sockets in TLS, or None if the properties do not enable TLS.
+
+    Raises CredentialsError.
+    """
     if properties.get("zookeeper.ssl.client.enable", "").strip().lower() != "true":
         return None
     own = {key.removeprefix(_PREFIX): value for key, value in properties.items() if key.startswith(f"{_PREFIX}ssl.")}
@@ -33,7 +36,7 @@ def tls_to_zookeeper(properties: Mapping[str, str]) -> NewSocket | None:
 
 
 class ZooKeeperHandler(SequentialThreadingHandler):  # type: ignore[misc]
-    """The handler for a KazooClient, which also needs `use_ssl`."""
+    """A kazoo handler that wraps its connections with `tls`. The KazooClient must also be created with `use_ssl`."""
 
     def __init__(self, tls: NewSocket | None) -> None:
         super().__init__()
