@@ -26,7 +26,7 @@ from storage.log_folders import describe_foreign, foreign_names, remove_log_fold
 from storage.log_setup import ensure_topic_id, topic_id_path
 from storage.manifest import NO_EPOCH, LogManifest, write_manifest
 from storage.open_segments import OpenSegments
-from storage.rewrite import CheckBudget
+from storage.rewrite import AFTER_FAILED_SYNC
 from storage.segment import LOG
 
 T = TypeVar("T")
@@ -52,7 +52,7 @@ class LogDirectory:
         self.lock: Lock | None = None
         self.failure: StorageError | None = None
         self.had_clean_shutdown = False
-        self.check_budget: CheckBudget | None = None
+        self.check_budget = AFTER_FAILED_SYNC
         self.has_unrecovered_log = False
         """Whether the next start has to recover the logs, even after a clean stop."""
         self.is_loaded = False

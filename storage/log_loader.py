@@ -43,7 +43,14 @@ from storage.producer_entry import ProducerStateEntry
 from storage.producer_snapshot import SUFFIX as SNAPSHOT
 from storage.producer_state import ProducerState
 from storage.recovery import CHUNK_BYTES, SegmentScan, replay_batch, replay_segments
-from storage.rewrite import CheckBudget, NoSpaceForCopyError, RewrittenData, clear_old_errors, withdraw_run_state
+from storage.rewrite import (
+    AFTER_FAILED_SYNC,
+    CheckBudget,
+    NoSpaceForCopyError,
+    RewrittenData,
+    clear_old_errors,
+    withdraw_run_state,
+)
 from storage.segment import (
     INDEX,
     LOG,
@@ -94,7 +101,7 @@ class LogLoader:
         is_new: bool,
         manifest: LogManifest | None = None,
         rewrite_from: int = 0,
-        check_budget: CheckBudget | None = None,
+        check_budget: CheckBudget = AFTER_FAILED_SYNC,
     ) -> None:
         """`is_new` says that there is nothing in the directory yet. `Log.open` explains the other arguments."""
         self._files = files
@@ -132,7 +139,7 @@ class LogLoader:
             raise UnrecoveredLogError(self._directory, str(error.strerror)) from error
 
     def _load(self) -> LoadedLog:
-        if self._check_budget is None and not (self._is_new or self._clean_shutdown):
+        if self._check_budget.may_have_failed_sync and not (self._is_new or self._clean_shutdown):
             clear_old_errors(self._files, self._directory, self._list_unsynced_files())
         names = [] if self._is_new else self._tidy()
         segments = self._load_segments(names)

@@ -41,6 +41,7 @@ from protocol.wire import Buffer
 from storage.failures import DISK_FULL, UNREADABLE, storage_error
 from storage.files import Files
 from storage.leftovers import copy_range
+from storage.log_config import UNLIMITED
 from storage.range_checksums import RangeChecksum, checksum_range, is_on_disk
 from storage.segment import CLEANED, LOG, Segment
 
@@ -55,8 +56,10 @@ _WRITE_ERRORS: Final = UNREADABLE | DISK_FULL
 class CheckBudget:
     """How much a start may check in one log directory. Threads share it: a lost update only allows one more log."""
 
-    def __init__(self, size: int) -> None:
+    def __init__(self, size: int, *, may_have_failed_sync: bool = False) -> None:
         self._left_bytes = size
+        self.may_have_failed_sync = may_have_failed_sync
+        """Whether the files may still have an error from an earlier process, which `clear_old_errors` collects."""
 
     def take(self, size: int) -> bool:
         size = max(size, LOG_CHECK_BYTES_MIN)
@@ -66,9 +69,13 @@ class CheckBudget:
         return True
 
 
-def choose_check_budget(files: Files, log_dir: str) -> CheckBudget | None:
-    """Returns None if everything has to be checked. A node removes its run state when a disk fails."""
-    return CheckBudget(START_CHECK_BYTES) if files.exists(f"{log_dir}/{RUN_STATE}") else None
+AFTER_FAILED_SYNC: Final = CheckBudget(UNLIMITED, may_have_failed_sync=True)
+"""The budget that checks everything. It is the default, because only evidence can rule out a failed sync."""
+
+
+def choose_check_budget(files: Files, log_dir: str) -> CheckBudget:
+    """Returns the budget for a log directory. A node removes its run state when a disk fails."""
+    return CheckBudget(START_CHECK_BYTES) if files.exists(f"{log_dir}/{RUN_STATE}") else AFTER_FAILED_SYNC
 
 
 def withdraw_run_state(files: Files, log_dir: str) -> None:
@@ -93,7 +100,7 @@ def clear_old_errors(files: Files, directory: str, names: Iterable[str]) -> None
             withdraw_run_state(files, posixpath.dirname(directory))
             if not name.endswith(LOG):
                 failed.rewrite_small_file(path)
-    failed.check_or_copy(directory, None)
+    failed.check_or_copy(directory, AFTER_FAILED_SYNC)
 
 
 class NoSpaceForCopyError(OSError):
@@ -146,9 +153,9 @@ class RewrittenData:
                 raise
             self._is_refused = True
 
-    def check_or_copy(self, directory: str, budget: CheckBudget | None) -> None:
+    def check_or_copy(self, directory: str, budget: CheckBudget) -> None:
         """Does steps 2 and 3 while the log is not in use yet, unless the budget is too small. Raises OSError."""
-        if self.is_empty or (budget is not None and not budget.take(self._size)):
+        if self.is_empty or not budget.take(self._size):
             return
         files = self._files
         for name in self._small_files:

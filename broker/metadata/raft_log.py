@@ -57,7 +57,7 @@ from storage.log import Log, remove_files
 from storage.log_config import UNLIMITED, LogConfig
 from storage.log_slice import LogSlice
 from storage.readable_log import floor_of
-from storage.rewrite import CheckBudget
+from storage.rewrite import AFTER_FAILED_SYNC, CheckBudget
 from storage.segment import LOG
 from storage.segment import file_name as segment_file_name
 
@@ -127,7 +127,7 @@ class KafkaMetadataLog:
             rewrite_from=read_committed_end(files, directory).offset,
             topic_id=METADATA_TOPIC_ID,
             # Every start recovers this log, but a clean stop leaves no old write errors to collect.
-            check_budget=CheckBudget(UNLIMITED) if files.exists(f"{log_dir}/{CLEAN_SHUTDOWN}") else None,
+            check_budget=CheckBudget(UNLIMITED) if files.exists(f"{log_dir}/{CLEAN_SHUTDOWN}") else AFTER_FAILED_SYNC,
         )
         _complete_old_indexes(log)
         if log.log_end_offset == 0:
