@@ -7,14 +7,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, TypeAlias
 
 from broker.environment.environment import Clock, Random
 from broker.metadata.registrations import Endpoint
 from broker.network.reachability import OnAttempt
 from config.node_config import NodeConfig
-from credentials.outgoing import OPEN, Outgoing
-from protocol.apis import BACKUP_CLIENT_ID, PRODUCE
+from credentials.outgoing import Outgoing
+from protocol.apis import PRODUCE
 from protocol.errors import ApiError, ErrorCode
 
 if TYPE_CHECKING:
@@ -24,36 +24,45 @@ RECONNECT_BACKOFF_S: Final = 0.05
 CHECKS_IN_FLIGHT: Final = 64
 SHARE_REQUESTS_IN_FLIGHT: Final = 8
 
+Connect: TypeAlias = Callable[[Endpoint], "Peer"]
+
 
 @dataclass(eq=False, repr=False)
 class BrokerLinks:
-    _client_id: str
-    _config: NodeConfig
-    _clock: Clock
-    _random: Random
-    _on_attempt: OnAttempt | None
-    _security: Outgoing
-    _in_flight_max: int = 1
+    """Creates this node's connections to other brokers."""
 
-    def connect(self, endpoint: Endpoint) -> Peer:
-        from broker.network.peer import Peer, PeerSettings
+    config: NodeConfig
+    clock: Clock
+    random: Random
+    security: Outgoing
+    on_attempt: OnAttempt | None
+    """Gets the result of each attempt to connect, to report brokers that are unreachable."""
 
-        settings = PeerSettings(
-            client_id=self._client_id,
-            request_timeout_s=self._config.request_timeout_ms / 1000,
-            backoff_s=RECONNECT_BACKOFF_S,
-            backoff_max_s=RECONNECT_BACKOFF_S,
-            in_flight_max=self._in_flight_max,
-            expected=PRODUCE,
-            security=self._security,
-        )
-        return Peer(endpoint.host, endpoint.port, settings, self._clock, self._random, self._on_attempt)
+    def connector(self, client_id: str, *, in_flight_max: int = 1, reports_failures: bool = True) -> Connect:
+        """Returns a function that creates connections with this client id."""
+
+        def connect(endpoint: Endpoint) -> Peer:
+            from broker.network.peer import Peer, PeerSettings
+
+            settings = PeerSettings(
+                client_id=client_id,
+                request_timeout_s=self.config.request_timeout_ms / 1000,
+                backoff_s=RECONNECT_BACKOFF_S,
+                backoff_max_s=RECONNECT_BACKOFF_S,
+                in_flight_max=in_flight_max,
+                expected=PRODUCE,
+                security=self.security,
+            )
+            on_attempt = self.on_attempt if reports_failures else None
+            return Peer(endpoint.host, endpoint.port, settings, self.clock, self.random, on_attempt)
+
+        return connect
 
 
 class BrokerConnections:
     """One connection per broker, which is replaced when the broker's address changes."""
 
-    def __init__(self, endpoint_of: Callable[[int], Endpoint | None], connect: Callable[[Endpoint], Peer]) -> None:
+    def __init__(self, endpoint_of: Callable[[int], Endpoint | None], connect: Connect) -> None:
         self._endpoint_of = endpoint_of
         self._connect = connect
         self._peers: dict[int, tuple[Endpoint, Peer]] = {}
@@ -74,72 +83,3 @@ class BrokerConnections:
         for _, peer in self._peers.values():
             peer.close()
         self._peers.clear()
-
-
-def to_coordinators(
-    config: NodeConfig,
-    clock: Clock,
-    random: Random,
-    on_attempt: OnAttempt | None = None,
-    security: Outgoing = OPEN,
-) -> BrokerLinks:
-    """Connections to transaction coordinators, for AddPartitionsToTxn."""
-    return BrokerLinks(f"AddPartitionsToTxnManager-{config.node_id}", config, clock, random, on_attempt, security)
-
-
-def for_markers(
-    config: NodeConfig,
-    clock: Clock,
-    random: Random,
-    on_attempt: OnAttempt | None = None,
-    security: Outgoing = OPEN,
-) -> BrokerLinks:
-    """Connections to partition leaders, for WriteTxnMarkers."""
-    return BrokerLinks(f"broker-{config.node_id}-txn-marker-sender", config, clock, random, on_attempt, security)
-
-
-def for_transaction_checks(
-    config: NodeConfig, clock: Clock, random: Random, on_attempt: OnAttempt, security: Outgoing
-) -> BrokerLinks:
-    """Connections between transaction coordinators and partition leaders, for syncs and for recovery from a loss."""
-    client_id = f"broker-{config.node_id}-txn-checks"
-    return BrokerLinks(client_id, config, clock, random, on_attempt, security, CHECKS_IN_FLIGHT)
-
-
-def for_share_groups(
-    config: NodeConfig, clock: Clock, random: Random, on_attempt: OnAttempt, security: Outgoing
-) -> BrokerLinks:
-    """Connections to share coordinators, and to the leaders whose end offsets give the lag of a share group."""
-    client_id = f"broker-{config.node_id}-share-groups"
-    return BrokerLinks(client_id, config, clock, random, on_attempt, security, SHARE_REQUESTS_IN_FLIGHT)
-
-
-def for_dead_letters(
-    config: NodeConfig, clock: Clock, random: Random, on_attempt: OnAttempt, security: Outgoing
-) -> BrokerLinks:
-    """Connections to the brokers that lead the dead letter topics of share groups."""
-    return BrokerLinks(f"broker-{config.node_id}-dead-letters", config, clock, random, on_attempt, security)
-
-
-def for_tiered_storage(
-    config: NodeConfig, clock: Clock, random: Random, on_attempt: OnAttempt, security: Outgoing
-) -> BrokerLinks:
-    """Connections to the leaders of `__remote_log_metadata`, and of the tiered partitions that this broker follows."""
-    return BrokerLinks(f"broker-{config.node_id}-tiered-storage", config, clock, random, on_attempt, security)
-
-
-def for_lag(config: NodeConfig, clock: Clock, random: Random, security: Outgoing) -> BrokerLinks:
-    """Connections on which a group coordinator samples the partitions that its groups read."""
-    return BrokerLinks(f"broker-{config.node_id}-lag", config, clock, random, None, security)
-
-
-def for_stop_check(config: NodeConfig, clock: Clock, random: Random, security: Outgoing) -> BrokerLinks:
-    """Connections on which `/can-stop` asks the brokers for their disks."""
-    return BrokerLinks(f"node-{config.node_id}-can-stop", config, clock, random, None, security)
-
-
-def for_backup(
-    config: NodeConfig, clock: Clock, random: Random, on_attempt: OnAttempt, security: Outgoing
-) -> BrokerLinks:
-    """Connections between the backup's coordinator and the other brokers."""
-    return BrokerLinks(BACKUP_CLIENT_ID, config, clock, random, on_attempt, security)

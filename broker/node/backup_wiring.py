@@ -17,12 +17,12 @@ from broker.environment.known_store import KnownStoreFile
 from broker.environment.steady_clock import SteadyClock
 from broker.environment.store_clients import StoreClient
 from broker.metadata.history_choice import find_kept_batch
-from broker.network import broker_links
+from broker.network.broker_links import BrokerLinks
 from broker.repair.history import Choices
 from broker.replication.replica_manager import ReplicaManager
 from config.backup_secret import secret_of
 from config.node_config import NodeConfig
-from credentials.outgoing import Outgoing
+from protocol.apis import BACKUP_CLIENT_ID
 from protocol.errors import ApiError, DecodeError, StorageError
 from protocol.extensions.files import BACKUP_STORE
 from protocol.extensions.histories import is_same_history
@@ -44,7 +44,7 @@ def new_backup_service(
     replicas: ReplicaManager,
     store_client: StoreClient,
     freshness: MetadataFreshnessCheck,
-    security: Outgoing,
+    links: BrokerLinks,
     choices: Callable[[], Choices],
 ) -> BackupService:
     """Raises StartupError. Nobody else may use `freshness`: a shared request could be older than the cut."""
@@ -71,9 +71,6 @@ def new_backup_service(
                     return batch.partition_leader_epoch, batch.max_timestamp
         return None
 
-    links = broker_links.for_backup(
-        config, environment.clock, environment.random, quorum.reachability.attempted, security
-    )
     context = BackupContext(
         config=config,
         cluster_id=identity.cluster_id,
@@ -95,7 +92,7 @@ def new_backup_service(
         refresh_metadata=freshness.is_known,
         metadata_batch_at=metadata_batch_at,
         metadata_start_offset=lambda: quorum.metadata_log.start_offset,
-        connect=links.connect,
+        connect=links.connector(BACKUP_CLIENT_ID),
     )
     return BackupService(context)
 

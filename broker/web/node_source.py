@@ -11,7 +11,7 @@ from broker.environment.environment import Environment
 from broker.metadata.dynamic_config import MIN_INSYNC_REPLICAS
 from broker.metadata.image import MetadataImage
 from broker.metadata.registrations import BrokerRegistration, Endpoint
-from broker.network import broker_links
+from broker.network.broker_links import BrokerLinks
 from client.availability.rules import POLL_S, PartitionState
 from client.availability.stop_check import RegisteredBroker
 from client.broker_status import build_status_request, read_status
@@ -112,9 +112,8 @@ class NodeSource:
         """Returns None if the broker does not respond. The replicas can be many, so they are requested only if
         needed."""
         environment, security = self._environment, self._node.security.to_brokers
-        peer = broker_links.for_stop_check(self._config, environment.clock, environment.random, security).connect(
-            endpoint
-        )
+        links = BrokerLinks(self._config, environment.clock, environment.random, security, on_attempt=None)
+        peer = links.connector(f"node-{self._config.node_id}-can-stop")(endpoint)
 
         async def describe(request: DescribeLogDirsRequest) -> list[Directory]:
             response = await peer.send(request)
