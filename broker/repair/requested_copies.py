@@ -65,8 +65,8 @@ class RequestedCopies:
             await self._differences.note_choice(Choice(*key, call.leader_epoch))
         replica = self._manager.by_id.get(key)
         problem = self._find_obstacle(replica, call)
-        if call.discards and not call.is_chosen and problem is None:
-            self._manager.rejected_logs[key] = call.leader_epoch
+        if call.lets_reassignment_delete_log and replica is not None and problem is None:
+            replica.discardable_epoch = call.leader_epoch
         job = self._jobs.get(key)
         if job is not None and (job.call.leader_id, job.call.leader_epoch) != (call.leader_id, call.leader_epoch):
             job = None
@@ -140,7 +140,11 @@ class RequestedCopies:
             save = partial(save_as_stray, log, ranges, are_strays_logs=directories.are_strays_logs)
             job.stray_path = await manager.executor.lane(f"{log.log_dir}:recopy").run(save)
         except DiskFullError as error:
-            return None if job.call.discards else f"{error}. Free some space, or give them up with --discard"
+            return (
+                None
+                if job.call.lets_leader_skip_saving
+                else f"{error}. Free some space, or give them up with --discard"
+            )
         except (ApiError, DecodeError, StorageError, OSError) as error:
             return str(error)
         if job.stray_path is not None and job.stray_path not in directories.stray_directories:

@@ -534,13 +534,12 @@ class ReplicaPublisher:
         """Whether a replica that the metadata has removed may have records that the operator still wants."""
         manager, key = self._manager, (topic_id, name.partition)
         replica = manager.find_by_id(*key)
-        if replica is not None and manager.rejected_logs.get(key) == replica.state.leader_epoch:
+        if replica is not None and replica.discardable_epoch == replica.state.leader_epoch:
             return False
         return self._image.topics.partition(*key) is not None and manager.has_difference(name, topic_id)
 
     def _delete(self, topic_partition: TopicPartition, topic_id: Uuid) -> None:
         is_kept = self._is_side_of_difference(topic_partition, topic_id)
-        self._manager.rejected_logs.pop((topic_id, topic_partition.partition), None)
         replica = self._manager.find(*topic_partition)
         if replica is not None and replica.topic_id == topic_id:
             self._manager.remove(replica, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)

@@ -29,8 +29,17 @@ class RecopyLog(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     is_chosen: bool = False
     """Tells any broker that this leader's records are kept. With `starts`, the leader compares its tiered copies."""
     discards: bool = False
-    """Gives up the records for which the disk has no room: a follower's log, if a reassignment removes it in this
-    epoch, or those that the leader would save."""
+    """The operator's `--discard`. Brokers read it through the two properties below."""
+
+    @property
+    def lets_reassignment_delete_log(self) -> bool:
+        """Whether a reassignment in this leader epoch may delete the follower's log, although it has other records."""
+        return self.discards and not self.is_chosen
+
+    @property
+    def lets_leader_skip_saving(self) -> bool:
+        """Whether the leader may give up the records that tiered storage lacks, if its disk has no room for them."""
+        return self.discards and self.is_chosen
 
 
 class RecopyState(StrEnum):

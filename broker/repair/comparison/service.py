@@ -82,7 +82,7 @@ class ComparisonService:
     async def compare_returned(self) -> None:
         """Compares the last batch that each returned follower has kept with its leader's, once that is committed. After
         a return to another history, that batch is the likeliest to differ. Call this periodically."""
-        returned, clock = self._manager.returned_followers, self._manager.clock
+        returned, clock = self._manager.fetchers.returned_followers, self._manager.clock
         if not returned or clock.monotonic() < self._retry_s:
             return
         due = []
@@ -107,13 +107,13 @@ class ComparisonService:
         state, own_id = replica.state, self._manager.fetchers.settings.broker_id
         if state.is_leader:
             if len(state.replicas) == 1:
-                del self._manager.returned_followers[replica]
+                del self._manager.fetchers.returned_followers[replica]
             return next((each for each in state.isr if each != own_id), None)
         return state.leader_id if state.leader_id >= 0 else None
 
     async def _compare_last_batches(self, broker_id: int, replicas: Sequence[Replica]) -> bool:
         """Returns False if some have to be tried again."""
-        returned = self._manager.returned_followers
+        returned = self._manager.fetchers.returned_followers
         is_complete = True
         with closing(Exchange(self._manager, self.responder, broker_id)) as exchange:
             for some in slices(replicas, QUERIES_MAX):

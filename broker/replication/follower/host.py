@@ -30,7 +30,6 @@ class FollowerHost(Protocol):
     quotas: ReplicationQuotas
     remote_tier: RemoteTier | None
     removed_tombstones: RemovedTombstones
-    returned_followers: dict[Replica, int]
     slow_directories: SlowDirectories
     timeouts: Timeouts
 

@@ -66,6 +66,7 @@ class LeaderAccess(Protocol):
     endpoint_of: EndpointOf
     connect: Connect
     sizes: FetchSizes
+    returned_followers: dict[Replica, int]
     copy_progress: MutableMapping[ProducerState, CopyProgress]
 
     def hand_over(self, replica: Replica, state: FetchState) -> None: ...

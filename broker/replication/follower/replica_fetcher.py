@@ -421,7 +421,7 @@ class ReplicaFetcher:
             machine.mark_outdated(state, data.high_watermark)
             return
         if state.is_returning and not state.has_matched:
-            self._manager.returned_followers[replica] = state.offset
+            self._fetchers.returned_followers[replica] = state.offset
         records: Any = data.records
         first_offset, is_cut_short = replica.log.log_end_offset, False
         try:

@@ -50,8 +50,9 @@ def test_the_lowest_offset_of_any_evidence_counts():
 )
 def test_a_removed_side_is_deleted_only_in_the_epoch_of_that_request(epoch, rejected_epoch, exists, differs, is_kept):
     publisher = Mock()
-    publisher._manager.rejected_logs = {(TOPIC_ID, 0): rejected_epoch}
-    publisher._manager.find_by_id.return_value = epoch and Mock(**{"state.leader_epoch": epoch})
+    publisher._manager.find_by_id.return_value = epoch and Mock(
+        discardable_epoch=rejected_epoch, **{"state.leader_epoch": epoch}
+    )
     publisher._manager.has_difference.return_value = differs
     publisher._image.topics.partition.return_value = exists or None
     assert ReplicaPublisher._is_side_of_difference(publisher, NAME, TOPIC_ID) == is_kept
