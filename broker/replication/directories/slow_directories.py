@@ -15,10 +15,12 @@ import math
 from collections import deque
 from collections.abc import Callable
 from itertools import islice
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
 
 from broker.environment.environment import Clock, Executor, ThreadWaits
 from storage.disk_timer import DiskTimer
+
+T = TypeVar("T")
 
 SLOW_WRITE_S: Final = 0.02
 SUSPECT_FOR_S: Final = 30.0
@@ -58,6 +60,14 @@ class SlowDirectories:
         self.suspects: dict[str, float] = {}
         """Until when each directory is suspect. `slow` has the same for slow ones."""
         self.slow: dict[str, float] = {}
+
+    def time_write(self, log_dir: str, write: Callable[[], T]) -> T:
+        """Runs a write on the event loop, and records how long it took. Only the fast paths time theirs inline."""
+        before = self.before_write(log_dir)
+        try:
+            return write()
+        finally:
+            self.after_write(log_dir, before)
 
     def before_write(self, log_dir: str) -> tuple[float, ThreadWaits | None]:
         """Returns the state for `after_write` on the same thread: the time, and the thread's waits so far, if they are

@@ -34,6 +34,7 @@ from tests.faults.simulation.check_health import HealthCheck
 from tests.faults.simulation.check_holes import HoleCheck
 from tests.faults.simulation.check_images import ImageCheck
 from tests.faults.simulation.check_kept_records import KeptRecordsCheck
+from tests.faults.simulation.check_log_owner import LogOwnerCheck
 from tests.faults.simulation.check_offsets import OffsetCheck
 from tests.faults.simulation.check_proven_backup import ProvenBackupCheck
 from tests.faults.simulation.check_queues import QueueCheck
@@ -314,6 +315,7 @@ class World:
             stack.enter_context(small_index_pages())
             stack.enter_context(patch("broker.api.handlers.fetch_without_session.IDLE_FROM", 1))
             stack.enter_context(hiding_producers(self.seed in QUIET_PRODUCERS and self.seed % 2))
+            stack.enter_context(LogOwnerCheck(self).listening())
             stack.enter_context(self.raft_check.listening())
             stack.enter_context(self.replica_check.listening())
             stack.enter_context(self.comparison_check.listening())
