@@ -1,8 +1,8 @@
 """Avro, JSON Schema and Protobuf, as Confluent's Schema Registry treats them.
 
-`parse` makes a `Schema`, which prints itself, compares itself with others, and turns values into bytes and back.
-`levels.py` checks a new schema against earlier ones. The package is pure: it opens no file and no connection. It
-imports a language and its libraries when a schema of that language is first parsed.
+Start with `schema.py`. `parse` returns a `Schema`, which has a canonical text, checks compatibility with other schemas,
+and encodes and decodes values. `levels.py` checks a new schema against earlier ones. The package is pure: it opens no
+file and no connection. It imports a language and its libraries when a schema of that language is first parsed.
 """
 
 from __future__ import annotations
@@ -39,9 +39,9 @@ def parse(
 ) -> Schema:
     """Parses a schema, or raises InvalidSchemaError.
 
-    `references` has the direct references by their names; each of them brings its own. Pass `stored` for a schema that
-    a registry has accepted already: older registries accepted faults that a new schema must not have, such as an Avro
-    default of the wrong type, or two definitions of one name.
+    `references` has the direct references by name; each of them carries its own references. Pass `stored` for a schema
+    that a registry has accepted already: older registries accepted faults that a new schema must not have, such as an
+    Avro default of the wrong type, or two definitions of one name.
     """
     if schema_type not in SCHEMA_TYPES:
         raise InvalidSchemaError(f"The schema type {shown(schema_type)} is none of {', '.join(SCHEMA_TYPES)}.")

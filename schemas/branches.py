@@ -1,4 +1,6 @@
-"""The branches of Avro unions in decoded values, where only an ambiguous one has its name. Pure."""
+"""Helpers for Avro unions in decoded values, where a value is wrapped in its branch's name only if it would otherwise
+be ambiguous.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +16,10 @@ def find_unions(root: FieldType) -> Iterator[FieldType]:
 
 
 def _walk(root: FieldType) -> Iterator[FieldType]:
-    """Yields nothing for another language than Avro."""
+    """Yields the Avro types reachable from `root`, each record only once.
+
+    It yields nothing for JSON Schema or Protobuf.
+    """
     pending, seen = [root], set()
     while pending:
         type_ = pending.pop()
@@ -25,7 +30,7 @@ def _walk(root: FieldType) -> Iterator[FieldType]:
 
 
 def remove_branch_names(type_: FieldType, value: Any) -> Any:
-    """Returns a decoded value as an application has it, with the fields of all branches in the same place."""
+    """Returns a decoded value without the name wrappers of its union branches, as an application would see it."""
     if type_.find_branch and isinstance(value, dict | list):
         label, value = type_.find_branch(value)
         type_ = type_.members[label]
@@ -38,7 +43,10 @@ def remove_branch_names(type_: FieldType, value: Any) -> Any:
 
 
 def find_changed_branch(writer: FieldType, target: FieldType) -> tuple[str, str] | None:
-    """Returns a record of the writer's schema, and the other record that a union of the target takes its JSON for."""
+    """Finds a record type of `writer` whose JSON a union in `target` would mistake for a different record type.
+
+    Returns the labels of both records, or None.
+    """
     written = {each.label: each.members.keys() for each in _walk(writer) if each.kind is Kind.RECORD}
     for union in find_unions(target):
         records = [each for each in union.members.values() if each.kind is Kind.RECORD]
@@ -51,6 +59,8 @@ def find_changed_branch(writer: FieldType, target: FieldType) -> tuple[str, str]
 
 
 def _fit(record: FieldType, names: Set[str]) -> int:
-    """Returns 2 if a record has exactly these fields, 1 if it needs defaults, and 0 if they do not fit."""
+    """Scores how well a set of field names matches a record: 2 for exactly its fields, 1 if defaults are needed, and 0
+    for no match.
+    """
     required = {name for name, each in record.members.items() if each.is_required}
     return (required <= names <= record.members.keys()) + (names == record.members.keys())

@@ -19,11 +19,11 @@ _SHORT.maxlevel = 2
 
 
 class InvalidSchemaError(ValueError):
-    """A text is not a schema of its language, or is beyond a limit."""
+    """Raised when a schema's text is invalid in its language, or exceeds a limit."""
 
 
 class MissingReferenceError(InvalidSchemaError):
-    """A schema uses a type or a file that none of its references has."""
+    """Raised when a schema uses a type or a file that none of its references provides."""
 
     def __init__(self, sentence: str, name: str) -> None:
         super().__init__(sentence)
@@ -31,7 +31,7 @@ class MissingReferenceError(InvalidSchemaError):
 
 
 class InvalidValueError(ValueError):
-    """A value or its bytes do not fit the schema, or are beyond a limit."""
+    """Raised when a value or its encoded bytes do not match the schema, or exceed a limit."""
 
 
 class NotJsonError(InvalidValueError):
@@ -45,7 +45,7 @@ class NotJsonError(InvalidValueError):
 class MismatchError(Exception):
     """Part of a value does not match its schema. It becomes an InvalidValueError unless another union branch matches.
 
-    The path is collected while it propagates, and the message is built last, so valid values pay for neither.
+    The path is collected while the error propagates, and the message is built last, so valid values pay for neither.
     """
 
     def __init__(self, cause: str, *value: object) -> None:

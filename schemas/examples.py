@@ -11,7 +11,7 @@ from schemas.schema import Schema
 
 PARTS_MAX: Final = 500
 _OPTIONAL_DEPTH: Final = 3
-"""Deeper down, an example has only the fields that it needs, so that a recursive type ends."""
+"""The depth from which an example includes only required fields, so that a recursive type ends."""
 _DEPTH_MAX: Final = 30
 _SCALARS: Final[dict[Kind, Any]] = {
     **dict.fromkeys(INTEGERS | FRACTIONS, 0),
@@ -29,9 +29,11 @@ _SCALARS: Final[dict[Kind, Any]] = {
 
 
 def example_of(schema: Schema, message: str | None = None) -> Any:
-    """Returns the fullest example that fits. Rules such as a `pattern` may leave none: then it returns the fullest.
+    """Returns an example value for the schema, including optional fields if the result is valid.
 
-    Raises InvalidValueError if the schema has no values."""
+    Otherwise it returns an example with only the required fields. If rules such as a `pattern` reject both, it returns
+    the first. Raises InvalidValueError if the schema has no values.
+    """
     root = schema.value_type(message)
     examples = [_Builder(schema.schema_type, depth).build(root, 0) for depth in (_OPTIONAL_DEPTH, 0)]
     for example in examples:
@@ -72,7 +74,10 @@ class _Builder:
 
 
 def _choose_fields(record: FieldType, *, is_full: bool) -> list[tuple[str, FieldType]]:
-    """Of a Protobuf `oneof`, only one field may be set."""
+    """Returns the record's fields to include in an example: all if `is_full`, otherwise the required ones.
+
+    Only the first field of each Protobuf `oneof` is included.
+    """
     chosen: dict[tuple[str, str], tuple[str, FieldType]] = {}
     for name, each in record.members.items():
         if is_full or each.is_required:

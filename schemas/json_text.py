@@ -23,12 +23,12 @@ _STRING_OR_COMMENT = re.compile(rf"({_STRING})|//[^\n]*+|/\*.*?(?:\*/|\Z)", re.D
 _ESCAPE = re.compile(r"\\\\|\\u(00[0-9a-f]{2})")
 _SINGLE = struct.Struct("<f")
 SINGLE_OVERFLOW = 2.0**128 - 2.0**103
-"""From here on, a number is rounded to infinity in 32 bits."""
+"""The smallest magnitude that rounds to infinity as a 32-bit float."""
 _STEPS = {"{": 1, "[": 1, "}": -1, "]": -1}
 
 
 class Number(float):
-    """A number with a fraction or an exponent, and the digits with which it is printed."""
+    """A float that remembers the digits with which it must be printed."""
 
     __slots__ = ("digits",)
     digits: str
@@ -61,7 +61,7 @@ def name_of_non_finite(value: float) -> str:
 
 
 def shortest_float(value: float) -> float:
-    """The shortest decimal that gives the same 32 bits: 0.1, not 0.10000000149011612."""
+    """Returns the shortest decimal that rounds to the same 32-bit float as `value`: 0.1, not 0.10000000149011612."""
     try:
         bits = _SINGLE.pack(value)
     except OverflowError:
@@ -91,7 +91,10 @@ def check_nesting(text: str, subject: str, max_containers: int) -> None:
 
 
 def load(text: str, fraction: Callable[[str], Number], non_finite: bool = False) -> Any:
-    """Reads the JSON of a schema. `fraction` says how the language keeps numbers that are not integers."""
+    """Parses the JSON text of a schema.
+
+    `fraction` converts each number that is not an integer, as the schema language requires.
+    """
     if not text.strip():
         raise InvalidSchemaError("The schema is empty.")
     check_nesting(text, "schema", MAX_CONTAINERS)

@@ -1,4 +1,6 @@
-"""Reads and writes the JSON of values. A number keeps its digits: one with a fraction or an exponent is a Decimal."""
+"""Reads and writes record values as JSON without losing digits: a number with a fraction or an exponent becomes a
+Decimal.
+"""
 
 from __future__ import annotations
 
@@ -14,18 +16,21 @@ from schemas.errors import InvalidValueError, MismatchError, NotJsonError, shown
 from schemas.json_text import SINGLE_OVERFLOW, Number, shortest_float
 
 MAX_DIGITS = 1_000
-"""The most digits of a number, and its largest exponent. The time to convert it grows with their square."""
+"""The limit on a number's digits, and on its exponent.
+
+The time to convert a number grows with the square of its length.
+"""
 
 NON_FINITE = ("NaN", "Infinity", "-Infinity")
 _FLOAT_LIMITS = {"float": (SINGLE_OVERFLOW, 2.0**-150), "double": (float("inf"), 0.0)}
-"""From these magnitudes on, a number is rounded to infinity or to zero."""
+"""For `float` and `double`, the magnitudes at which a number rounds to infinity and to zero."""
 
 _ENCODER = msgspec.json.Encoder(decimal_format="number")
 _WITH_DIGITS = msgspec.json.Decoder(float_hook=msgspec.Raw)
 
 
 def parse_number(text: str) -> Decimal:
-    """Raises InvalidValueError for a number beyond the limit."""
+    """Parses a number as a Decimal. Raises InvalidValueError if it exceeds `MAX_DIGITS`."""
     try:
         number = Decimal(text)
         if len(text) <= MAX_DIGITS and abs(number.adjusted()) <= MAX_DIGITS:
@@ -51,7 +56,10 @@ _DECODER = json.JSONDecoder(parse_float=parse_number, object_pairs_hook=_object,
 
 
 def load(text: bytes) -> Any:
-    """Raises NotJsonError, or InvalidValueError for a repeated key and for a number beyond the limit."""
+    """Parses a JSON value, with fractions as Decimals.
+
+    Raises NotJsonError for invalid JSON, and InvalidValueError for a repeated key or a number beyond the limit.
+    """
     try:
         return _DECODER.decode(text.decode())
     except json.JSONDecodeError as error:
@@ -73,12 +81,14 @@ def _float_if_exact(text: str) -> float | Decimal:
 
 
 def load_plain(text: bytes) -> Any:
-    """Reads valid JSON as `json.loads` does, but a number that a float would change is a Decimal."""
+    """Parses valid JSON as `json.loads` does, except that a number which would lose digits as a float becomes a
+    Decimal.
+    """
     return msgspec.json.Decoder(float_hook=_float_if_exact).decode(text)
 
 
 def dump(value: Any) -> bytes:
-    """Raises InvalidValueError."""
+    """Serializes a value as JSON, with Decimals as numbers. Raises InvalidValueError if that is not possible."""
     try:
         return _ENCODER.encode(value)
     except (UnicodeError, TypeError) as error:
@@ -108,7 +118,7 @@ def exact(number: float | Decimal) -> int | Decimal:
 
 
 def as_integer(value: Any) -> int | None:
-    """Returns None unless the value is a whole number. JSON does not tell 1 from 1.0."""
+    """Returns the value as an int if it is a whole number, and otherwise None. JSON does not distinguish 1 from 1.0."""
     if type(value) is int:
         return value
     if isinstance(value, Decimal):
@@ -119,7 +129,10 @@ def as_integer(value: Any) -> int | None:
 
 
 def as_float(value: float | Decimal, kind: str) -> float:
-    """Returns the nearest `float` or `double`. Raises MismatchError if it is another integer, zero or infinite."""
+    """Converts a number for a field of the kind `float` or `double`.
+
+    Raises MismatchError if it would overflow, underflow to zero, or is an integer that would lose digits.
+    """
     try:
         number = float(value)
     except OverflowError:
@@ -135,7 +148,9 @@ def as_float(value: float | Decimal, kind: str) -> float:
 
 
 def keeps_digits(value: float | Decimal, kind: str) -> bool:
-    """Returns whether a `float` or `double` holds this number, or is printed as it."""
+    """Whether a number survives being stored as a `float` or `double`: it is either held exactly, or printed with the
+    same digits.
+    """
     number = float(value)
     if kind == "float":
         printed = shortest_float(number)

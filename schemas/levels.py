@@ -23,12 +23,12 @@ class Level(StrEnum):
 
     @property
     def backward(self) -> bool:
-        """The new schema must read data of earlier ones."""
+        """Whether this level requires that the new schema can read data written with earlier schemas."""
         return self.startswith(("BACKWARD", "FULL"))
 
     @property
     def forward(self) -> bool:
-        """Earlier schemas must read data of the new one."""
+        """Whether this level requires that earlier schemas can read data written with the new schema."""
         return self.startswith(("FORWARD", "FULL"))
 
     @property
@@ -45,7 +45,10 @@ class Conflict:
     incompatibilities: list[Incompatibility]
 
     def messages(self) -> list[str]:
-        """`messages` under `verbose=true`. The registry adds `{validateFields: .., compatibility: ..}` as the last."""
+        """Returns the `messages` of the registry's response under `verbose=true`.
+
+        The registry appends `{validateFields: .., compatibility: ..}` as the last one.
+        """
         text = self.earlier.text
         quoted = f"'{text}'" if len(text) <= _QUOTED_CHARACTERS else f"<truncated> '{text[:_QUOTED_CHARACTERS]}...'"
         faults = [each.message for each in self.incompatibilities]
@@ -58,9 +61,10 @@ class Conflict:
 def check(
     level: Level, new: Schema, earlier: Iterable[tuple[int, Schema]], *, lenient: bool = False
 ) -> Conflict | None:
-    """Returns None if the level allows the new schema.
+    """Checks a new schema against its subject's earlier versions. Returns the first conflict, or None if the level
+    allows the schema.
 
-    `earlier` gives versions with their schemas, the newest first. The check takes no more of them than it needs, so a
+    `earlier` yields (version, schema) pairs, the newest first. The check consumes only as many as it needs, so a
     generator can parse them on demand.
     """
     if level is Level.NONE:

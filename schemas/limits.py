@@ -39,7 +39,10 @@ class LimitExceededError(Exception):
 
 
 class Budget:
-    """Counts the steps of work whose size the input does not show."""
+    """A limit on the steps of a task whose cost cannot be predicted from the input's size.
+
+    `spend` raises LimitExceededError once it is used up.
+    """
 
     __slots__ = ("_left", "_refusal")
 
@@ -106,7 +109,10 @@ def translate_limit_errors(error: type[Exception]) -> Iterator[None]:
 
 
 def finish(walk: Walk[T]) -> T:
-    """Runs a walk without Python's stack. Definitions that refer to each other make long paths in a flat schema."""
+    """Runs a recursive generator (`Walk`) to its result, with an explicit stack instead of Python's.
+
+    Definitions that refer to each other can cause deep recursion even in a flat schema.
+    """
     stack = [walk]
     result: Any = None
     while stack:

@@ -1,4 +1,4 @@
-"""The interface that the three languages share."""
+"""The `Schema` interface that Avro, JSON Schema and Protobuf implement."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from schemas.limits import (
 )
 
 References: TypeAlias = Sequence[tuple[str, "Schema"]]
-"""Direct references with their names. A request may repeat a name."""
+"""A schema's direct references, as (name, schema) pairs. A request may repeat a name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +35,7 @@ class Incompatibility:
 
 
 class Sides(NamedTuple):
-    """The words for the two schemas of a comparison: "new" and "old", in either order."""
+    """The words that error messages use for the reader's and the writer's schema: "new" and "old", in either order."""
 
     reader: str
     writer: str
@@ -62,22 +62,25 @@ class Schema(ABC):
         return f"<{self.schema_type} schema {self.name or self.text[:40]}>"
 
     def normalized(self) -> str:
-        """The canonical form under `normalize=true`."""
+        """Returns the canonical text that the registry uses under `normalize=true`."""
         with translate_limit_errors(InvalidSchemaError):
             return self._normalized()
 
     def formatted(self, format: str | None) -> str:
-        """The text under `format=`. As in Confluent's registry, an unsupported format gives `text`."""
+        """Returns the schema's text in the form that the registry's `format` parameter requests.
+
+        As in Confluent's registry, an unsupported format gives `text`.
+        """
         with translate_limit_errors(InvalidSchemaError):
             return self._formatted((format or "").strip().lower())
 
     def incompatibilities(
         self, writer: Schema, *, reader_is_new: bool = True, lenient: bool = False
     ) -> list[Incompatibility]:
-        """The reasons why this schema cannot read the writer's data; none if it can.
+        """Returns the reasons why this schema cannot read the writer's data; an empty list if it can.
 
-        `reader_is_new` only chooses the words. `lenient` is the `compatibilityPolicy` LENIENT of JSON Schema. A pair
-        whose comparison meets a limit is incompatible.
+        `reader_is_new` affects only the wording. `lenient` selects JSON Schema's `compatibilityPolicy` LENIENT. If the
+        comparison exceeds a limit, the schemas count as incompatible.
         """
         sides = Sides("new", "old") if reader_is_new else Sides("old", "new")
         if not isinstance(writer, type(self)):
@@ -94,10 +97,11 @@ class Schema(ABC):
             ]
 
     def encode(self, value: Any, message: str | None = None, *, avro_json: bool = False) -> bytes:
-        """Turns a JSON value into the bytes that follow the magic byte and the id, or raises InvalidValueError.
+        """Encodes a JSON value as the bytes that follow a record's magic byte and schema id, or raises
+        InvalidValueError.
 
-        `message` names the Protobuf message; the default is the first. Avro takes plain JSON and Avro's JSON encoding.
-        Where a value can be read as either, `avro_json` says that it is the latter.
+        `message` names the Protobuf message; the default is the first. An Avro schema accepts both plain JSON and
+        Avro's JSON encoding. If a value can be read either way, `avro_json` selects Avro's encoding.
         """
         try:  # A context manager would cost as much as a small record.
             return self._encode(value, message, avro_json)
@@ -105,11 +109,15 @@ class Schema(ABC):
             raise InvalidValueError(describe_limit_error(error)) from None
 
     def encode_json(self, text: bytes, message: str | None = None, *, avro_json: bool = False) -> bytes:
-        """Like `encode`, for JSON text. No number passes through a float. Raises NotJsonError, too."""
+        """Encodes a value that is given as JSON text, like `encode`.
+
+        Numbers keep all their digits. Invalid JSON raises NotJsonError.
+        """
         return self.encode(json_values.load(text), message, avro_json=avro_json)
 
     def decode(self, data: bytes, *, avro_json: bool = False) -> Any:
-        """Turns the bytes that follow the magic byte and the id into a JSON value, or raises InvalidValueError.
+        """Decodes the bytes that follow a record's magic byte and schema id to a JSON value, or raises
+        InvalidValueError.
 
         `avro_json` asks for the JSON of Confluent's REST proxy. For Avro that is its JSON encoding: unions name their
         branch, and logical types are not interpreted. Protobuf's fields then have their JSON names, in lowerCamelCase.
@@ -120,19 +128,31 @@ class Schema(ABC):
             raise InvalidValueError(describe_limit_error(error)) from None
 
     def decode_json(self, data: bytes, *, avro_json: bool = False) -> bytes:
-        """Like `decode`, but returns JSON text on one line, which `encode_json` turns into the same value again."""
+        """Decodes a record's bytes like `decode`, but to one line of JSON text, which `encode_json` turns into the same
+        value again.
+        """
         return json_values.dump(self.decode(data, avro_json=avro_json))
 
     @abstractmethod
     def value_type(self, message: str | None = None) -> FieldType:
-        """The type of the whole value. `value_type().at(path)` is that of a field. Raises InvalidValueError."""
+        """Returns the type of a whole value; `value_type().at(path)` gives the type of a field.
+
+        Raises InvalidValueError if, for example, the Protobuf `message` does not exist.
+        """
 
     def split_indexes(self, data: bytes) -> tuple[bytes, bytes]:
-        """Splits the result of `encode` after Protobuf's message indexes, which go with the schema's id."""
+        """Splits the result of `encode` into Protobuf's message indexes, which belong with the schema id, and the
+        payload.
+
+        Other languages have no indexes.
+        """
         return b"", data
 
     def message_of(self, data: bytes) -> str | None:
-        """The name of the Protobuf message in bytes that `decode` has taken, for `encode`."""
+        """Returns the name of the Protobuf message in `data`, for use with `encode`; None for other languages.
+
+        `decode` must have accepted the data.
+        """
         return None
 
     def all_references(self) -> dict[str, Self]:
@@ -157,7 +177,10 @@ class Schema(ABC):
         """Returns the name of a type or a file that the schema and its references define in different ways."""
 
     def _every_reference(self) -> list[tuple[str, Self]]:
-        """Unlike `all_references`, it has every version that is referred to under a name."""
+        """Returns all transitive references as (name, schema) pairs.
+
+        Unlike `all_references`, this includes every schema that is referred to under the same name.
+        """
         found: list[tuple[str, Any]] = list(dict.fromkeys(self._direct))
         seen = set(found)
         for _, schema in found:

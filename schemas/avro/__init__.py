@@ -1,5 +1,6 @@
-"""Avro. Apache Avro's Java library defines the canonical form and compatibility, because Confluent's registry uses it.
+"""Parses, prints and compares Avro schemas, and encodes and decodes their values. Start with `schema.py`.
 
-No Python library prints as Java does, and none bounds the work that the lengths in a value cause. So this folder uses
-none; the tests compare its bytes with those of fastavro.
+Apache Avro's Java library defines the canonical form and compatibility, because Confluent's registry uses it. No Python
+library prints schemas as Java does, or limits the work that the lengths in a crafted value can cause. So this package
+uses no Avro library; the tests compare its bytes with those of fastavro.
 """

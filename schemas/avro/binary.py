@@ -11,7 +11,9 @@ _CUT_OFF = "is cut off, or has a number of more than 64 bits"
 
 
 class Input:
-    """The bytes of one value, and the number of parts that it may still have."""
+    """The decoder's input: the bytes of one Avro value, the read position, and the remaining budget of parts (fields
+    and elements), which limits the work.
+    """
 
     __slots__ = ("data", "parts", "position", "trial_parts")
 
@@ -38,7 +40,9 @@ class Input:
 
 
 class Output:
-    """The bytes written so far, and the number of parts that the value may still have."""
+    """The encoder's output: the bytes written so far, and the remaining budget of parts (fields and elements), which
+    limits the work.
+    """
 
     __slots__ = ("data", "parts")
 

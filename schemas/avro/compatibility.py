@@ -38,7 +38,10 @@ _INFO_CHARACTERS = 2_000
 
 
 class _Location(NamedTuple):
-    """A path as a linked list, so that a step costs the same at any depth, with its innermost field."""
+    """A position in a schema, with the innermost record field that contains it.
+
+    The path is a linked list, so that adding a step costs the same at any depth.
+    """
 
     parent: _Location | None = None
     step: str = ""
@@ -134,7 +137,10 @@ class _Comparison:
         ]
 
     def _candidates(self, union: Type, writer: Type) -> list[Type]:
-        """The branches whose name or kind fits. An index keeps unions of thousands of records linear."""
+        """Returns the branches of the reader's union whose name or kind matches the writer's type.
+
+        An index keeps the comparison linear for unions of thousands of records.
+        """
         if union not in self._branches:
             index = self._branches[union] = {}
             for branch in union.members:

@@ -1,7 +1,8 @@
-"""Finds the types that a schema's references define in several ways, and the values whose meaning depends on that.
+"""Detects Avro types that a schema's references define in conflicting ways, and values whose meaning depends on which
+definition is used.
 
-A client has one definition for a name: Java keeps the first that it meets, and confluent-kafka the last. Avro's bytes
-name no fields, so another definition reads other values from them.
+A client keeps one definition for each name: Java keeps the first that it meets, and confluent-kafka the last. Avro's
+encoding contains no field names, so another definition decodes the same bytes to different values.
 """
 
 from __future__ import annotations
@@ -34,14 +35,18 @@ class Conflicts:
         self.names = list(self._decoders)
 
     def check_written(self, data: bytes) -> None:
-        """Raises InvalidValueError unless all definitions read the value that was encoded."""
+        """Raises InvalidValueError unless the encoded bytes decode to the same value under every conflicting
+        definition.
+        """
         own = self._read(self._own, data)
         for name, decoders in self._decoders.items():
             if any(self._read(each, data) != own for each in decoders):
                 raise InvalidValueError(f"Clients would read another value. {describe_conflict(name)}")
 
     def check_read(self, data: bytes) -> None:
-        """Raises InvalidValueError if a client can read the bytes, but none gets the value that we would show."""
+        """Raises InvalidValueError if some conflicting definitions can decode the bytes, but none of them gives the
+        value that this schema decodes.
+        """
         own = self._read(self._own, data)
         for name, decoders in self._decoders.items():
             values = [value for each in decoders if (value := self._read(each, data)) is not _UNREADABLE]

@@ -1,4 +1,4 @@
-"""Converts Avro's binary encoding to the JSON values that `encoder.py` turns into the same bytes again."""
+"""Decodes Avro's binary encoding to JSON values, which `encoder.py` encodes to the same bytes again."""
 
 from __future__ import annotations
 
@@ -19,9 +19,11 @@ Reader: TypeAlias = Callable[[Input, int], Any]
 
 class Decoder:
     def __init__(self, plain: Encoder | None, override: Type | None = None) -> None:
-        """With the encoder of plain JSON it returns plain JSON, and else Avro's JSON encoding.
+        """Creates a decoder that returns plain JSON if `plain` (the encoder for plain JSON) is given, and otherwise
+        Avro's JSON encoding.
 
-        `override` replaces every type of its name."""
+        `override` replaces every type that has the same name.
+        """
         self._plain = plain
         self._override = override
         self._readers: dict[Type, Reader] = {}

@@ -25,12 +25,14 @@ _ABSENT: Any = object()
 
 
 class Form(Enum):
-    """The form of JSON, which decides where a value can be read in two ways."""
+    """Which JSON convention the input follows. This decides the meaning of a value that could be read in two ways."""
 
     PLAIN = auto()
     AVRO_JSON = auto()
     DEFAULT = auto()
-    """The default of a field: a string for a decimal is its bytes, and a union takes its first branch that fits."""
+    """The convention for a field's default: a string for a decimal is its bytes, and a union takes the first branch
+    that fits.
+    """
 
 
 class Encoder:

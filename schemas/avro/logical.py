@@ -1,4 +1,4 @@
-"""Logical types as people write them: "2026-01-31", "2026-01-31T12:00:00.000Z", "19.99"."""
+"""Converts Avro's logical types to and from readable text: "2026-01-31", "2026-01-31T12:00:00.000Z", "19.99"."""
 
 from __future__ import annotations
 
@@ -36,13 +36,16 @@ _DAY_S = 86_400
 _FRACTION = re.compile(r"(?:(?<=:\d\d:\d\d)|(?<=\d{6}))[.,](\d+)", re.ASCII)
 _DECIMAL = re.compile(r"[-+]?(?:\d++\.?\d*+|\.\d++)(?:[eE][-+]?\d{1,4})?", re.ASCII)
 _NUMERIC = re.compile(r"[-+]?[.,]?\d[\d.,]*+(?:[eE][-+]?\d{1,4})?", re.ASCII)
-"""Text that a person may mean as a number."""
+"""Matches text that a person may have meant as a number."""
 _BINARY = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]")
-"""Characters that no person types."""
+"""Matches control characters, which indicate raw bytes rather than typed text."""
 
 
 def logical_type(type_: Type) -> str | None:
-    """The logical type, if it is valid. Avro ignores one that is not."""
+    """Returns the name of a type's logical type, or None if it has none or an invalid one.
+
+    Avro ignores invalid logical types.
+    """
     name = type_.properties.get("logicalType")
     if not isinstance(name, str) or type_.kind not in _CARRIERS.get(name, ()):
         return None
@@ -57,9 +60,11 @@ def logical_type(type_: Type) -> str | None:
 
 
 def text_reader(type_: Type, avro_json: bool) -> Callable[[Any], str | None] | None:
-    """Returns the function that gives the text of a type's integer or bytes, if the type has such a text.
+    """Returns a function that formats a logical type's raw integer or bytes as text, or None if the type has no text
+    form.
 
-    The function returns None for a value without one, such as a date after the year 9999."""
+    The function returns None for a value that cannot be formatted, such as a date after the year 9999.
+    """
     name = logical_type(type_) or ""
     if avro_json:
         return _padded_if_numeric if name == "decimal" and type_.kind == "bytes" else None
@@ -75,9 +80,11 @@ def text_reader(type_: Type, avro_json: bool) -> Callable[[Any], str | None] | N
 
 
 def text_parser(type_: Type, avro_json: bool) -> Callable[[Any], Any] | None:
-    """Returns the function that gives the integer or the bytes for a readable value, if the type has such values.
+    """Returns a function that parses a logical type's readable form into its raw integer or bytes, or None if the type
+    has no such form.
 
-    The function returns other values unchanged, and raises MismatchError."""
+    The function passes raw values through unchanged, and raises MismatchError for invalid ones.
+    """
     name = logical_type(type_) or ""
     if name == "decimal":
         return _DecimalParser(type_, avro_json).parse
@@ -141,7 +148,7 @@ def _time_number(name: str, digits: int, value: Any) -> Any:
 
 
 def _is_short(decimal: Type) -> bool:
-    """Longer decimals stay bytes."""
+    """Whether a decimal type is small enough to be shown as digits. Larger decimals are left as bytes."""
     return bool(max(decimal.properties["precision"], decimal.size) <= MAX_DIGITS)
 
 
@@ -156,7 +163,10 @@ def _decimal_text(scale: int, raw: bytes) -> str | None:
 
 
 def _padded_if_numeric(raw: bytes) -> str | None:
-    """A leading zero byte keeps the value of bytes such as "1", and tells them from the number 1."""
+    """Returns a decimal's bytes with a leading zero byte if they look like a number, and otherwise None.
+
+    The padding keeps the value, and distinguishes the bytes "1" from the number 1.
+    """
     text = raw.decode("latin-1")
     return f"\0{text}" if _NUMERIC.fullmatch(text) else None
 
@@ -173,7 +183,10 @@ def _as_decimal(value: Any) -> Decimal | None:
 
 
 class _DecimalParser:
-    """A string may be the digits of a decimal, or its bytes as in Avro's JSON encoding. Neither is ever guessed."""
+    """Converts a JSON value to the bytes of an Avro decimal.
+
+    A string may hold the decimal's digits, or its bytes as in Avro's JSON encoding; an ambiguous string is rejected.
+    """
 
     def __init__(self, type_: Type, avro_json: bool) -> None:
         self._avro_json = avro_json
@@ -226,7 +239,10 @@ class _DecimalParser:
 
 
 def _big_decimal_text(raw: bytes) -> str | None:
-    """A big-decimal holds the unscaled number as Avro's bytes, and then its scale as an int."""
+    """Formats a big-decimal as text, or returns None if it is malformed or too large.
+
+    Its bytes hold the unscaled number as Avro `bytes`, and then the scale as an int.
+    """
     source = Input(raw)
     try:
         unscaled, scale = read_bytes(source, 0), read_long(source, 0)

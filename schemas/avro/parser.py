@@ -26,7 +26,10 @@ _MAX_DEFAULT_STEPS = 500_000
 
 
 class Parser:
-    """`where` is the subject of an error message: "The schema", or "The field 'a' of 'R'"."""
+    """Parses the JSON of one Avro schema into types.
+
+    The methods' `where` argument is the subject of an error message, such as "The schema" or "The field 'a' of 'R'".
+    """
 
     def __init__(self, referenced: Mapping[str, Type], stored: bool) -> None:
         self._referenced = referenced
@@ -176,7 +179,10 @@ class Parser:
         )
 
     def _fits(self, type_: Type, value: Any, depth: int) -> bool:
-        """Java's test of a default. It looks neither at the symbols of an enum nor at the size of a fixed type."""
+        """Whether `value` is a valid default for the type, by Java's rules.
+
+        These check neither the symbols of an enum nor the size of a fixed type.
+        """
         self._budget.spend()
         check_depth(depth, "default")
         match type_.kind:
@@ -205,7 +211,7 @@ class Parser:
 
 
 class _Where:
-    """Formatted only when an error is raised."""
+    """The place in a schema that an error message names. It is formatted only when an error is raised."""
 
     __slots__ = ("_field", "_owner")
 
@@ -222,7 +228,7 @@ class _Where:
 
 
 def check_same(first: Type, second: Type) -> None:
-    """A name may be defined again, but only in the same way."""
+    """Raises InvalidSchemaError if two definitions of the same name differ."""
     if not is_same(first, second):
         raise InvalidSchemaError(f"The type {shown(first.name)} is defined twice, in different ways.")
 

@@ -14,7 +14,10 @@ _KINDS = PRIMITIVES | {"record", "enum", "array", "map", "union", "fixed"}
 
 
 def print_schema(root: Type, known: Iterable[str] = (), normalize: bool = False) -> str:
-    """`known` has the names that the output uses without defining them."""
+    """Returns the canonical JSON text of an Avro type.
+
+    The types named in `known` are referred to by name instead of being defined.
+    """
     return dump(_Printer(set(known), normalize).type(root, "", 1))
 
 
@@ -89,7 +92,9 @@ def _qualify(name: str, namespace: str) -> str:
 
 
 def _normal_default(type_: Type, value: Any) -> Any:
-    """Sorts keys, and writes a number as its type has it: the default 1 of a double becomes 1.0."""
+    """Normalizes a field's default: sorts keys, and writes numbers according to their type, so that a double's 1
+    becomes 1.0.
+    """
     if type_.kind == "union":
         type_ = next((each for each in type_.members if _has_form(each, value)), type_)
     if not _has_form(type_, value):

@@ -42,7 +42,7 @@ class Type:
 
     @property
     def label(self) -> str:
-        """The name of a union's branch in Avro's JSON encoding."""
+        """The name that identifies this type as a union branch in Avro's JSON encoding."""
         return self.name or self.kind
 
     @property

@@ -1,4 +1,5 @@
-"""Chooses the branch of a union for a JSON value. The decoder asks the same rules whether a value needs its name.
+"""Chooses the branch of an Avro union for a JSON value. The decoder uses the same rules to decide whether a value must
+be wrapped in its branch's name.
 
 A bare value belongs to the only branch that it fits. If several fit, a number takes the branch that `_rank` prefers,
 and an object the record that needs no defaults. Any other tie is ambiguous, and needs `{"branch": value}`.
@@ -20,7 +21,7 @@ from schemas.json_values import NON_FINITE, is_number, keeps_digits
 
 Writer: TypeAlias = Callable[[Output, Any, int], None]
 _Fits: TypeAlias = dict[int, bytearray]
-"""The encoding of a value in each branch that it fits."""
+"""The encoded bytes of a value for each union branch that it fits, by branch index."""
 
 _NUMBERS = (int, float, Decimal)
 _CLASSES: dict[str, tuple[type, ...]] = {
@@ -33,13 +34,13 @@ _CLASSES: dict[str, tuple[type, ...]] = {
     **dict.fromkeys(("string", "enum"), (str,)),
     **dict.fromkeys(("bytes", "fixed"), (str, bytes)),
 }
-"""The classes of the values that a kind of type may take."""
+"""The Python classes of the JSON values that each kind of Avro type accepts."""
 _FOR_INTEGERS = ("int", "long", "time", "decimal", "double", "float")
 _FOR_FRACTIONS = ("double", "float", "decimal", "int", "long", "time")
 
 
 class AmbiguousBranchError(MismatchError):
-    """A value fits several branches."""
+    """Raised when a value fits several branches of a union equally well."""
 
 
 class Union:
@@ -60,7 +61,7 @@ class Union:
                 self._by_name.setdefault(branch.short_name, []).append(index)
         self._by_name |= {each.label: [index] for index, each in enumerate(type_.members)}
         self.has_rivals = any(len(each) > 1 for each in self._candidates.values())
-        """Some value may fit two branches."""
+        """Whether some JSON value could fit two branches of this union."""
         self._only = {
             class_: (self._prefixes[indexes[0]], writers[indexes[0]])
             for class_, indexes in self._candidates.items()
@@ -87,7 +88,9 @@ class Union:
             raise MismatchError(f"fits no branch of {self._type}", value)
 
     def needs_name(self, out: Output, index: int, value: Any, depth: int) -> bool:
-        """Returns whether `write` would refuse the bare value of a branch, or give it another branch."""
+        """Whether a value of branch `index` must be wrapped in its branch's name, because `write` would otherwise
+        reject it or choose another branch.
+        """
         try:
             if self._named(value) and self._has_needed_name(out, value, depth):
                 return True
@@ -96,9 +99,10 @@ class Union:
             return True
 
     def find_branch(self, value: Any) -> tuple[str, Any]:
-        """Returns the label of a decoded value's branch, and the bare value.
+        """Returns the label of the branch that a decoded value belongs to, and the value without any name wrapper.
 
-        A decoded record has all its fields, so most values need no trial encoding."""
+        A decoded record has all its fields, so most values need no trial encoding.
+        """
         indexes = self._candidates.get(type(value), [])
         if isinstance(value, dict):
             indexes = [
@@ -145,7 +149,10 @@ class Union:
         return self._by_name.get(next(iter(value)), []) if isinstance(value, dict) and len(value) == 1 else []
 
     def _bare(self, out: Output, value: Any, depth: int, errors: list[Any], known: int | None = None) -> _Fits:
-        """Returns the best branches that the value fits. It is `known` to fit one, which is not tried."""
+        """Returns the best-ranked branches that an unwrapped value fits.
+
+        The branch with the index `known` is assumed to fit, and is not tried.
+        """
         candidates = self._candidates.get(float if isinstance(value, float) else type(value), [])
         out.spend(len(candidates) // 16)
         others = [each for each in candidates if each != known and self._may_fit(each, value)]
@@ -189,7 +196,7 @@ class Union:
         return fits
 
     def _rank(self, index: int, value: Any, fits: _Fits) -> int:
-        """The lowest rank wins."""
+        """Ranks how well a value fits the branch `index`, to break ties between branches. The lowest rank wins."""
         if is_number(value):
             family = self._families[index]
             order = _FOR_INTEGERS if isinstance(value, int) else _FOR_FRACTIONS

@@ -1,4 +1,4 @@
-"""Estimates the memory of a match from its pattern, because `regex` can limit only its time.
+"""Estimates from a pattern how much memory matching it can take, because the `regex` library can limit only the time.
 
 `regex` keeps a backtracking point for each group, alternative and repetition that it passes. Only a repeated group
 makes their number grow with the text: `[a-z]*` keeps one point for any text, and `(a|b)*` three per character.
@@ -31,7 +31,11 @@ class _Part(NamedTuple):
 
 
 def longest_text(tokens: Sequence[re.Match[str]]) -> float:
-    """The most characters that the pattern can match within `MAX_POINTS`. The tokens are those of `patterns.py`."""
+    """Returns the length of the longest text that the pattern can be matched against within `MAX_POINTS` backtracking
+    points.
+
+    `tokens` is the pattern, as tokenized by `patterns.py`.
+    """
     captures = sum(1 for each in tokens if each.lastgroup == "open" and _CAPTURES.fullmatch(each[0]))
     groups: list[tuple[str, list[list[_Part]]]] = [("", [[]])]
     for token in tokens:

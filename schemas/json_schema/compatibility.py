@@ -62,7 +62,11 @@ class _Comparison:
         self._assumed: set[tuple[Shape, Shape]] = set()
 
     def run(self, reader: Node, writer: Node) -> list[Fault]:
-        """A recursive pair is assumed to be compatible. If that proves wrong, the next round corrects it."""
+        """Compares two JSON Schemas, and returns the incompatibilities.
+
+        A recursive pair of subschemas is first assumed to be compatible; if that proves wrong, the comparison is
+        repeated.
+        """
         while True:
             faults = finish(self._compare(reader, writer))
             if faults or not any(self._results[pair] for pair in self._assumed):
@@ -153,9 +157,11 @@ class _Comparison:
     def _find_partner(
         self, index: int, reader: Shape, writer: Shape, partners: dict[int, int], tried: set[int]
     ) -> Walk[bool]:
-        """A step of a maximum matching. `partners` has the writer's branch for each of the reader's that is taken.
+        """Tries to pair the writer's branch `index` with a compatible branch of the reader, as one step of a maximum
+        bipartite matching.
 
-        Branches mostly keep their order, so the search begins after the last partner, and with free branches.
+        `partners` maps each reader branch that is already paired to its writer branch. Branches mostly keep their
+        order, so the search begins after the last partner, and tries unpaired branches first.
         """
         start = next(reversed(partners), -1) + 1
         for taken in (False, True):
@@ -172,7 +178,9 @@ class _Comparison:
         return False
 
     def _cause(self, reader: Shape, writer: Shape, partners: dict[int, int]) -> Walk[Fault | None]:
-        """The change between two branches of one kind that both have no partner."""
+        """Explains why branches could not be paired: returns the first incompatibility between an unpaired writer
+        branch and an unpaired reader branch of the same kind, or None.
+        """
         matched = set(partners.values())
         free = [self._shapes.of(each) for index, each in enumerate(reader.branches) if index not in partners]
         by_kind = {shape.kind: shape for shape in reversed(free)}
@@ -243,7 +251,9 @@ class _Comparison:
         return faults
 
     def _check_covered(self, schema: Node, writer: Shape, step: Step) -> Faults:
-        """An added property or item must accept the values that the writer allowed in its place."""
+        """Checks that a property or item added by the reader accepts the values that the writer allowed in
+        its place.
+        """
         before = self._schema_for_others(writer, step)
         faults: list[Fault] = (yield self._compare(schema, before, step)) if before else []
         if faults:
@@ -269,7 +279,9 @@ class _Comparison:
         return faults
 
     def _schema_for_others(self, shape: Shape, step: Step) -> Node | None:
-        """The schema for a property or item that the shape does not list."""
+        """Returns the subschema that applies to a property or item that `shape` does not list by name or position, or
+        None.
+        """
         if shape.kind == "object":
             for pattern, schema in shape["patternProperties"] or ():
                 if self._matcher.finds(pattern, str(step.name)):
@@ -363,7 +375,7 @@ def _member(shape: Shape) -> str:
 
 
 def _each_item(shape: Shape) -> Node | None:
-    """The one schema for all items of an array that is no tuple."""
+    """Returns the subschema that applies to all items of an array, or None if there is none or the array is a tuple."""
     items: Node | None = shape["items"]
     if shape["prefixItems"] or (items and isinstance(items.source, bool) and shape.node.resource.draft > 7):
         return None
@@ -371,7 +383,10 @@ def _each_item(shape: Shape) -> Node | None:
 
 
 def _rest(shape: Shape) -> tuple[Node | None, Node | None]:
-    """The additional and the unevaluated properties or items. `true` for the former is the same as nothing."""
+    """Returns a shape's subschemas for additional and for unevaluated properties or items.
+
+    `true` for the additional ones is returned as None, which means the same.
+    """
     if shape.kind == "object":
         additional, unevaluated = shape["additionalProperties"], shape["unevaluatedProperties"]
     else:
@@ -395,5 +410,8 @@ def _has_default(node: Node) -> bool:
 
 
 def _is_bytes(shape: Shape) -> bool:
-    """Kafka Connect has written its bytes under several types."""
+    """Whether a subschema has `connect.type` bytes.
+
+    Kafka Connect has written those with several JSON types, which count as compatible.
+    """
     return isinstance(shape.node.source, dict) and shape.node.source.get("connect.type") == "bytes"

@@ -1,4 +1,4 @@
-"""The JSON of one schema, with its draft and with the places that `$id` and anchors name."""
+"""Indexes the JSON of one schema: its draft, and the subschemas that `$id` and anchors name."""
 
 from __future__ import annotations
 

@@ -10,14 +10,17 @@ from schemas.schema import Incompatibility, Sides
 
 
 class Step(NamedTuple):
-    """A step of a path. `name` is the property or the item that it leads to, if it leads to one."""
+    """One step of a path into a JSON Schema: a keyword, and the property name or item index that follows it, if any."""
 
     keyword: str
     name: str | int | None = None
 
 
 class Fault(NamedTuple):
-    """A fault with a path from the pair of subschemas that has it; pairs are compared once and met in many places."""
+    """One incompatibility between two subschemas.
+
+    Its path is relative to that pair, because a pair is compared only once but may be reached from many places.
+    """
 
     error_type: str
     # The predicate of the sentence, with {reader} and {writer}, and with {0} and {1} for the details.

@@ -1,4 +1,7 @@
-"""The field types of a JSON Schema. `$ref`, `allOf`, `anyOf` and `oneOf` are followed; conditions are not."""
+"""Describes a JSON Schema's types as language-independent `FieldType`s.
+
+`$ref`, `allOf`, `anyOf` and `oneOf` are followed; conditionals are not.
+"""
 
 from __future__ import annotations
 

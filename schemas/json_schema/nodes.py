@@ -59,7 +59,7 @@ class Graph:
 
 
 def comparable(value: Any, budget: Budget | None = None) -> Hashable:
-    """A key by which JSON values are equal as JSON Schema says: 1 is 1.0, but not true."""
+    """Returns a hashable key under which JSON values are equal by JSON Schema's rules: 1 equals 1.0, but not true."""
     if budget:
         budget.spend()
     if isinstance(value, dict):
@@ -137,7 +137,10 @@ class Linker:
         return Graph(root, tuple(self._imports), self._dynamic)
 
     def _refuse(self, path: _Path, cause: str) -> None:
-        """In a stored schema, the invalid part is ignored instead."""
+        """Raises InvalidSchemaError for the subschema at `path`.
+
+        For a schema that a registry has already stored, it returns instead, and the caller ignores the invalid part.
+        """
         if not self._stored:
             raise InvalidSchemaError(f"The schema at {shown(_pointer(path))} {cause}.")
 
@@ -293,7 +296,7 @@ def _follow(resource: Resource, steps: list[str]) -> tuple[Any, Resource]:
 
 
 def _with_exclusive_numbers(source: dict[str, Any]) -> dict[str, Any]:
-    """In draft 4, `exclusiveMaximum` is a switch for `maximum`."""
+    """Converts draft 4's boolean `exclusiveMaximum` and `exclusiveMinimum` to the numeric form of later drafts."""
     source = dict(source)
     for bound, switch in (("maximum", "exclusiveMaximum"), ("minimum", "exclusiveMinimum")):
         if isinstance(source.get(switch), bool) and source.pop(switch) and bound in source:

@@ -1,7 +1,8 @@
-"""Untrusted regular expressions: their size is bounded before they are compiled, their time and memory in a match.
+"""Runs untrusted regular expressions within limits: on their size before compiling, and on time and memory when
+matching.
 
-The console searches with RE2, which needs neither bound. But RE2 has no look-around, which schemas use for rules such
-as `^(?!test-)` and `(?=.*[0-9])`, and it has no wheel for Alpine. So schemas have `regex`.
+The console searches with RE2, which needs no such limits. But RE2 has no look-around, which schemas use for rules such
+as `^(?!test-)` and `(?=.*[0-9])`, and it has no wheel for Alpine. So schemas use the `regex` library.
 """
 
 from __future__ import annotations
@@ -42,7 +43,10 @@ def pattern_budget() -> Budget:
 
 class Pattern:
     def __init__(self, text: str, budget: Budget) -> None:
-        """Raises ValueError with the cause."""
+        """Compiles a JSON Schema pattern, charging its size to `budget`.
+
+        Raises ValueError if the pattern is invalid.
+        """
         import regex
 
         self.text = text
@@ -56,7 +60,9 @@ class Pattern:
 
 
 def _translate(tokens: list[re.Match[str]], budget: Budget) -> str:
-    """Also charges the budget for repetitions."""
+    """Translates a tokenized JSON Schema pattern into the syntax of the `regex` library, and charges the budget for its
+    repetitions.
+    """
     pieces = []
     groups = [0]
     last = 0
@@ -85,7 +91,7 @@ def _translate(tokens: list[re.Match[str]], budget: Budget) -> str:
 
 
 class Matcher:
-    """Shares one CPU time budget among the matches of a task."""
+    """Matches patterns against strings, with one CPU time limit for all matches of a validation or comparison."""
 
     def __init__(self) -> None:
         self._seconds_left = MAX_MATCH_SECONDS

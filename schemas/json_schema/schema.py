@@ -50,14 +50,17 @@ class JsonSchema(Schema):
         return field_type(self._graph.root)
 
     def encode_json(self, text: bytes, message: str | None = None, *, avro_json: bool = False) -> bytes:
-        """The schema validates the text, and its numbers stay as written."""
+        """Validates JSON text against the schema, and returns it compacted, with its numbers exactly as written."""
         with translate_limit_errors(InvalidValueError):
             _check_nesting(text)
             validate(self._graph, json_values.load(text))
             return json_values.compact(text)
 
     def decode_json(self, data: bytes, *, avro_json: bool = False) -> bytes:
-        """Like Confluent's deserializers by default, it does not validate, so every stored record can be read."""
+        """Returns a record's JSON text, compacted.
+
+        Like Confluent's deserializers by default, this does not validate, so every stored record can be read.
+        """
         with translate_limit_errors(InvalidValueError):
             _check_nesting(data)
             return json_values.compact(bytes(data).removeprefix(BOM_UTF8))

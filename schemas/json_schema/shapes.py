@@ -1,7 +1,9 @@
-"""A subschema as the comparison sees it: of exactly one kind.
+"""Converts JSON subschemas to shapes for the compatibility check. Each shape has exactly one kind, such as string or
+`anyOf`.
 
-Confluent's rules compare like with like. A subschema that says several things is an `allOf` of them, and a list of
-types is an `anyOf`. So `{"type": "string", "enum": [..]}` has two branches, and error types speak of branches there.
+Confluent's rules compare only shapes of the same kind. A subschema with several kinds of constraints becomes an `allOf`
+of them, and a list of types becomes an `anyOf`. So `{"type": "string", "enum": [..]}` has two branches, and its errors
+mention branches.
 """
 
 from __future__ import annotations
@@ -44,7 +46,7 @@ class Shape:
 
 
 class Shapes:
-    """Makes one shape for each node, so that pairs of shapes can be remembered."""
+    """Builds and caches one `Shape` for each subschema, so that comparison results can be cached by pair of shapes."""
 
     def __init__(self, budget: Budget) -> None:
         self._budget = budget
@@ -91,7 +93,10 @@ class Shapes:
         return tuple(branch for branches in distinct.values() for branch in branches)
 
     def _as_branches(self, node: Node) -> tuple[Shape | Node, ...]:
-        """From draft 2019-09 on, Confluent's registry takes the type and the enum of a branch for two branches."""
+        """Returns the branches that one subschema of `allOf`, `anyOf` or `oneOf` counts as.
+
+        From draft 2019-09 on, Confluent's registry counts a subschema with both a type and an enum as two branches.
+        """
         keywords = node.keywords
         if node.resource.draft > 7 and "type" in keywords and ("enum" in keywords or "const" in keywords):
             return self.of(node).branches or (node,)

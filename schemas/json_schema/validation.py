@@ -1,4 +1,7 @@
-"""Validates a value. `format` is an annotation and is not checked, as the specification has it."""
+"""Validates a value against a JSON Schema.
+
+As the specification says, `format` is only an annotation, and is not checked.
+"""
 
 from __future__ import annotations
 
@@ -43,12 +46,14 @@ _BOUNDS = {
 
 
 def validate(graph: Graph, value: Any) -> None:
-    """Raises MismatchError."""
+    """Raises MismatchError unless the value is valid under the JSON Schema."""
     _Validation(graph).check(graph.root, value, None)
 
 
 def exact(number: float) -> Fraction:
-    """The decimal that was written, not its nearest binary fraction: 0.3 is a multiple of 0.1."""
+    """Returns a number's exact decimal value as written, not its nearest binary fraction, so that 0.3 is a multiple of
+    0.1.
+    """
     return Fraction(json_values.exact(number))
 
 
@@ -188,7 +193,10 @@ class _Validation:
             raise MismatchError("fits several branches of 'oneOf'", value)
 
     def _branches(self, schemas: list[Node], value: Any, seen: Seen, enough: int) -> int:
-        """Counts the matching branches. If none matches, the deepest mismatch is the most useful."""
+        """Counts the branches that the value matches, stopping at `enough`.
+
+        If none matches, raises the deepest mismatch, which is the most informative.
+        """
         fitting = 0
         farthest = MismatchError("fits no branch of the schema", value)
         for schema in schemas:

@@ -22,7 +22,10 @@ Fields: TypeAlias = dict[int, tuple[Field, Block | None]]
 
 
 class _Type(NamedTuple):
-    """The type of a field, with maps in one form, however they are written."""
+    """The resolved type of a Protobuf field.
+
+    A map has the same form whether it was declared as `map<...>` or as a repeated entry message.
+    """
 
     # scalar, message or map
     kind: str
@@ -95,7 +98,11 @@ class _Comparison:
         return self._results[reader, writer]
 
     def _merged_oneofs(self, message: Declaration, oneofs: list[Block], written: Fields) -> Iterator[Incompatibility]:
-        """A oneof keeps one of its fields, so it must not have two that the writer can set together."""
+        """Yields an incompatibility for each of the reader's oneofs that contains two fields which the writer can set
+        together.
+
+        A oneof would keep only one of them.
+        """
         for oneof in oneofs:
             before = [written[field.number] for field in oneof.fields if field.number in written]
             if len({block or field for field, block in before}) > 1:
@@ -137,7 +144,11 @@ class _Comparison:
         return []
 
     def _types(self, read: _Type, written: _Type) -> Walk[tuple[str | None, list[Incompatibility]]]:
-        """The error type, and the faults inside an imported message that cause it."""
+        """Compares the types of a field.
+
+        Returns the error type (None if they are compatible), and any incompatibilities inside an imported message that
+        cause it.
+        """
         if read.kind != written.kind:
             return "FIELD_KIND_CHANGED", []
         if read.group != written.group:
@@ -159,7 +170,10 @@ class _Comparison:
 
 
 def _by_number(message: Message) -> Fields:
-    """Confluent's registry does not look at groups."""
+    """Returns a message's fields, each with its oneof, by field number.
+
+    Groups are omitted, because Confluent's registry ignores them.
+    """
     return {field.number: (field, oneof) for field, oneof in message.all_fields() if not field.group}
 
 

@@ -1,7 +1,7 @@
-"""Options between the tree and a descriptor.
+"""Converts options between the syntax tree and a Protobuf descriptor.
 
-Protobuf's own options and Confluent's `*_meta` pass, because serializers find the tags of fields there. Other custom
-options stay behind, as in Confluent's registry.
+Protobuf's own options are converted, and so are Confluent's `*_meta` options, because serializers find the tags of
+fields there. Other custom options are dropped, as in Confluent's registry.
 """
 
 from __future__ import annotations
@@ -25,7 +25,9 @@ _NEVER = {"uninterpreted_option"}
 
 @cache
 def _meta_holder() -> Any:
-    """A message class that reads and writes the bytes of the meta option, with the parameters in their order."""
+    """Returns a message class that decodes and encodes Confluent's meta option, and preserves the order of its
+    parameters.
+    """
     from schemas.protobuf.to_descriptor import to_descriptor
 
     messages = META_MESSAGES.replace("map<string, string>", "repeated Pair")
@@ -56,7 +58,9 @@ def read_options(element: Any) -> list[Option]:
 
 
 def _in_confluents_order(meta: dict[str, Any]) -> dict[str, Any]:
-    """The parameters of a decimal have their value first."""
+    """Orders the entries of a meta option's parameters as Confluent prints them: the value before the key for a
+    decimal's precision and scale, and otherwise the key first.
+    """
     for index, pair in enumerate(meta.get("params", ())):
         keys = ("value", "key") if pair.get("key") in ("precision", "scale") else ("key", "value")
         meta["params"][index] = {key: pair.get(key, "") for key in keys}
@@ -80,7 +84,10 @@ def _value(field: Any, value: Any) -> Value:
 
 
 def write_options(element: Any, options: list[Option]) -> None:
-    """An option that does not fit its declaration is left out: it has no effect on the bytes of a value."""
+    """Sets options from the syntax tree on a descriptor element.
+
+    An option that does not match its declaration is skipped, since it has no effect on encoded values.
+    """
     for option in options:
         value = option.nested_value()
         meta = META_OPTIONS.get(element.options.DESCRIPTOR.name)

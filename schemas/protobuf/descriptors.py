@@ -1,4 +1,4 @@
-"""Questions about the library's descriptors, whose attributes differ between its versions."""
+"""Constants and helpers for the `protobuf` library's descriptors, whose attributes differ between library versions."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from google.protobuf.descriptor import FieldDescriptor
 TYPE = "@type"
 """The JSON key that names the message in an Any, or the message of a record."""
 UNKNOWN = "@unknown"
-"""The JSON key for the fields that the schema lacks, in Base64."""
+"""The JSON key under which fields that the schema does not define are kept, in Base64."""
 
 PACKAGE = "google.protobuf."
 STRUCT, VALUE, LIST_VALUE, NULL_VALUE = (PACKAGE + each for each in ("Struct", "Value", "ListValue", "NullValue"))
@@ -19,7 +19,7 @@ WRAPPERS = frozenset(
     for each in ("Double", "Float", "Int64", "UInt64", "Int32", "UInt32", "Bool", "String", "Bytes")
 )
 WITH_OWN_JSON = frozenset({*AS_TEXT, *WRAPPERS, STRUCT, VALUE, LIST_VALUE, f"{PACKAGE}Any"})
-"""The messages whose JSON is not an object of their fields."""
+"""The well-known message types that have a special JSON form instead of an object of their fields."""
 INTEGERS = {
     FieldDescriptor.CPPTYPE_INT32: ("int32", range(-(2**31), 2**31)),
     FieldDescriptor.CPPTYPE_INT64: ("int64", range(-(2**63), 2**63)),
@@ -38,7 +38,7 @@ def is_required(field: Any) -> bool:
 
 
 def map_entry(field: Any) -> tuple[Any, Any] | None:
-    """Returns the key field and the value field of a map."""
+    """Returns the key field and the value field of a map field, or None if the field is not a map."""
     entry = field.message_type
     if entry is None or not entry.has_options or not entry.GetOptions().map_entry or not is_repeated(field):
         return None

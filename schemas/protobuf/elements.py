@@ -38,7 +38,7 @@ class Option(NamedTuple):
     path: tuple[str, ...] = ()
 
     def nested_value(self) -> Value:
-        """The same as `(name) = {path: {to: {field: value}}}`."""
+        """Returns the option's value with its path folded in, as in `(name) = {path: {to: {field: value}}}`."""
         value = self.value
         for step in reversed(self.path):
             value = {f"[{step[1:-1]}]" if step.startswith("(") else step: value}
@@ -64,7 +64,7 @@ class Field:
 
 @dataclass(eq=False, slots=True)
 class Block:
-    """A `oneof`, or an `extend` with the name of the message that it extends."""
+    """A `oneof` or `extend` block of fields. For an `extend`, `name` is the message that it extends."""
 
     name: str
     fields: list[Field] = field(default_factory=list)
@@ -73,7 +73,7 @@ class Block:
 
 @dataclass(eq=False, slots=True)
 class Ranges:
-    """A statement `reserved` or `extensions`."""
+    """A `reserved` or `extensions` statement."""
 
     values: list[Range]
     options: list[Option] = field(default_factory=list)
@@ -104,7 +104,7 @@ class Message(Scope):
     extensions: list[Ranges] = field(default_factory=list)
 
     def all_fields(self) -> Iterator[tuple[Field, Block | None]]:
-        """Each field with its oneof."""
+        """Yields each field of the message with its oneof, or with None if it is in no oneof."""
         yield from ((each, None) for each in self.fields)
         yield from ((each, oneof) for oneof in self.oneofs for each in oneof.fields)
 
@@ -112,7 +112,10 @@ class Message(Scope):
         return [each.group for each, _ in self.all_fields() if each.group]
 
     def is_map_entry(self) -> bool:
-        """A descriptor has a map as a repeated message of this kind."""
+        """Whether this message is the entry type of a map.
+
+        Descriptors represent a map as a repeated field of such a message.
+        """
         return Option("map_entry", Word("true")) in self.options and len(self.fields) == 2
 
 

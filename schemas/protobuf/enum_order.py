@@ -1,7 +1,8 @@
-"""Puts the zero of a proto3 enum first again, where normalization has sorted negative constants before it.
+"""Moves a proto3 enum's zero constant back to the front, if normalization has sorted negative constants before it.
 
 The normalized text is stored as Confluent's registry prints it, because ids and lookups depend on it. But protoc and
-the runtimes refuse that order, so clients get this one. It works on the canonical text, since a read parses nothing.
+the runtimes reject that order, so clients get the corrected text. The correction edits the canonical text directly,
+since reading a schema from the registry does not parse it.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The field types of a Protobuf message."""
+"""Describes a Protobuf message's types as language-independent `FieldType`s."""
 
 from __future__ import annotations
 
@@ -27,7 +27,10 @@ def message_type(message: Any) -> FieldType:
 
 
 def _members(message: Any) -> dict[str, FieldType]:
-    """A field without presence has a value in every message, so only such a field has a default."""
+    """Returns the types of a message's fields, by name.
+
+    Only a field without presence tracking gets a default, because only such a field has a value in every message.
+    """
     printer = JsonPrinter(json_names=False)
     return {
         each.name: replace(

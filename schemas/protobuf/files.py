@@ -15,12 +15,18 @@ _OWN_NAME = "default"
 
 
 def serialize_descriptor(unit: Unit, references: Mapping[str, Unit]) -> bytes:
-    """Clients load each dependency that the descriptor names, so it names none that has no reference."""
+    """Returns a schema as a serialized FileDescriptorProto.
+
+    Imports that cannot be resolved are left out, because clients load every dependency that the descriptor names.
+    """
     return bytes(to_descriptor(unit, _OWN_NAME, list(_needed_files(unit, references))).SerializeToString())
 
 
 def descriptors(unit: Unit, references: Mapping[str, Unit]) -> Iterator[Any]:
-    """Each file comes after its dependencies, and the schema's own is the last."""
+    """Returns the FileDescriptorProtos of a schema and of all files that it needs.
+
+    Each file comes after its dependencies, so the schema's own file is last.
+    """
     ordered: list[tuple[Unit, str, list[str]]] = []
     seen = {_OWN_NAME}
 

@@ -109,18 +109,27 @@ def _reserved(given: Any, beyond: int) -> list[Ranges]:
 
 
 def _range(given: Any, beyond: int) -> tuple[int, int | None]:
-    """The end of a message's range is one beyond its last number; that of an enum's is not."""
+    """Converts a descriptor's number range to (first, last), with None as `last` for a single number.
+
+    `beyond` is 1 for a message's ranges, whose end is exclusive, and 0 for an enum's.
+    """
     last = given.end - beyond
     return given.start, None if last == given.start else last
 
 
 def _text(text: str | bytes) -> str:
-    """The library gives a string that is not UTF-8 as bytes."""
+    """Returns a descriptor's string as `str`.
+
+    The library returns bytes for a string that is not UTF-8, which raises UnicodeDecodeError here.
+    """
     return text if isinstance(text, str) else text.decode()
 
 
 def _name(name: str | bytes) -> str:
-    """A name is printed as it is, so it must be a single token."""
+    """Validates and returns a name from a descriptor.
+
+    Names are printed without escaping, so each must be a single token.
+    """
     if not _NAME.fullmatch(name := _text(name)):
         raise InvalidSchemaError(f"The descriptor has {shown(name)} in the place of a name.")
     return checked_name(name)

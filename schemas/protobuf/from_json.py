@@ -27,13 +27,13 @@ _KINDS_OF_VALUE = {type(None): "null_value", bool: "bool_value", str: "string_va
 
 
 class JsonParser:
-    """Parses one value."""
+    """Fills one Protobuf message from its JSON value, within the limit on the value's size."""
 
     def __init__(self) -> None:
         self._parts = PartCounter(MAX_VALUE_PARTS, "value")
 
     def fill(self, message: Any, value: Any, depth: int = 1) -> None:
-        """Raises MismatchError or LimitExceededError."""
+        """Sets the fields of `message` from a JSON value. Raises MismatchError or LimitExceededError."""
         descriptor, name = message.DESCRIPTOR, message.DESCRIPTOR.full_name
         self._parts.add_message(descriptor, depth)
         message.SetInParent()
@@ -211,7 +211,11 @@ def _string(value: Any) -> str:
 
 
 def _bytes(value: Any) -> bytes:
-    """The mapping allows the URL alphabet, and omitted padding. The command `base64` breaks lines."""
+    """Decodes the Base64 value of a bytes field.
+
+    It accepts the URL alphabet and missing padding, as the JSON mapping does, and line breaks, which the `base64`
+    command inserts.
+    """
     try:
         text = _string(value).replace("\r", "").replace("\n", "").rstrip("=")
         return base64.b64decode(text.replace("-", "+").replace("_", "/") + "=" * (-len(text) % 4), validate=True)

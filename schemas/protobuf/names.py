@@ -1,4 +1,6 @@
-"""The types and extensions that files declare, by their full names, and Protobuf's search for a name in its scopes."""
+"""Resolves Protobuf names: the types and extensions that files declare, and the search for a name through nested
+scopes.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,7 @@ class Declaration:
 
 
 class Unit:
-    """A file with the names that it declares. `link` finds the types that it uses."""
+    """A parsed .proto file with the names that it declares. `link` resolves the types that it uses."""
 
     def __init__(self, file: File, stored: bool) -> None:
         self.file = file
@@ -54,7 +56,9 @@ class Unit:
                 raise _unknown(name, user(), [each for each in self.imports() if not visible.has_file(each)])
 
     def needed(self) -> list[str]:
-        """The imports, and the files whose types this one uses without an import."""
+        """Returns the paths of the files that this file needs: its imports, and the files whose types it uses without
+        importing them.
+        """
         paths = [self._visible.path_of(each) for each in self.used.values() if each.unit is not self and self._visible]
         return list(dict.fromkeys([*self.imports(), *paths]))
 
@@ -62,7 +66,9 @@ class Unit:
         return list(dict.fromkeys([*self.file.imports, *self.file.public_imports]))
 
     def _uses(self) -> Iterator[tuple[str, str, Callable[[], str]]]:
-        """Each use of a type: its scope, its name, and the subject of a sentence about it."""
+        """Yields each use of a type in the file: the scope, the type's name, and a function that describes the use for
+        an error message.
+        """
         package = self.file.package
         scopes: list[tuple[str, Scope]] = [(package, self.file)]
         scopes += [(name, each.element) for name, each in self.types.items() if isinstance(each.element, Message)]
@@ -112,7 +118,10 @@ class Unit:
 
 
 class VisibleNames:
-    """The names that a file can use. As in Confluent's registry, these are not only those of its own imports."""
+    """The types and extensions that a .proto file can refer to.
+
+    As in Confluent's registry, they come from all of the schema's references, not only from the file's own imports.
+    """
 
     def __init__(self, own: Unit, references: Mapping[str, Unit], known: Callable[[str], Mapping[str, Unit]]) -> None:
         self._files = references

@@ -80,7 +80,10 @@ class _Parser:
         tokens.expect(";")
 
     def _body(self, options: list[Option] | None = None) -> Iterator[None]:
-        """Reads braces, empty statements and options, and stops at each other statement."""
+        """Parses a block in braces, and yields before each statement that the caller must parse.
+
+        It skips empty statements, and collects options into `options` if that is given.
+        """
         tokens = self._tokens
         tokens.expect("{")
         self._depth += 1
@@ -96,7 +99,10 @@ class _Parser:
         self._depth -= 1
 
     def _declaration(self, scope: Scope) -> bool:
-        """Reads a statement that both a file and a message can have, if one is next."""
+        """Parses a message, enum, extend or option statement into `scope`.
+
+        Returns False if the next statement is none of these.
+        """
         tokens = self._tokens
         if tokens.skip("message"):
             scope.messages.append(self._message(tokens.word("the name of the message")))
@@ -258,7 +264,7 @@ class _Parser:
         return values
 
     def _entries(self, end: str, depth: int) -> dict[str, Value]:
-        """A message in text format. The values of a key that is repeated become a list."""
+        """Parses an option's message value in Protobuf's text format. The values of a repeated key become a list."""
         tokens = self._tokens
         entries: dict[str, Value] = {}
         while not tokens.skip(end):

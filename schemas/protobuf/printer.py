@@ -1,5 +1,6 @@
-"""Prints a file exactly as Confluent's registry does, including whitespace: registries on one topic compare the
-text."""
+"""Prints a .proto file exactly as Confluent's registry does, including whitespace, because registries that share a
+topic compare schemas as text.
+"""
 
 from __future__ import annotations
 
@@ -49,7 +50,7 @@ def print_type(declared: Declaration) -> str:
 
 
 class _Printer:
-    """Each method returns lines that end with a line end. A section inside braces begins with one, too."""
+    """Prints the elements of one .proto file. The methods return whole lines, each with its line break."""
 
     def __init__(self, unit: Unit, style: Style) -> None:
         self._unit = unit
@@ -241,7 +242,10 @@ def _indent(text: str) -> str:
 
 
 def _join(texts: Iterable[str]) -> str:
-    """Qualified names can make the output much longer than the input, so its size is checked as it grows."""
+    """Concatenates pieces of output, and checks the size limit as they accumulate.
+
+    Qualified names can make the output much longer than the input.
+    """
     pieces = []
     size = 0
     for text in texts:
@@ -307,7 +311,9 @@ class OptionNormalizer:
 
 
 def _normal_number(text: str) -> str:
-    """Decimal, without an exponent, and with three digits after the point at most: Java's `DecimalFormat`."""
+    """Normalizes a numeric literal as Java's `DecimalFormat` does: in base 10, without an exponent, and with at most
+    three digits after the point.
+    """
     if _OCTAL.fullmatch(text) or _HEXADECIMAL.fullmatch(text):
         return str(int(text, 8 if _OCTAL.fullmatch(text) else 16))
     if not _DECIMAL.fullmatch(text):

@@ -41,14 +41,19 @@ class ProtobufSchema(Schema):
         self.field_names = tuple(field.name for each in file.messages for field, _ in each.all_fields())
 
     def _with_messages(self) -> Unit:
-        """A file that only passes on a public import stands for that file."""
+        """Returns the file whose messages the schema's values use: its own, or the imported file if the schema has no
+        types and exactly one public import.
+        """
         file = self._unit.file
         if file.messages or file.enums or len(file.public_imports) != 1:
             return self._unit
         return self._others.get(file.public_imports[0], self._unit)
 
     def find_conflict(self) -> str | None:
-        """Clients have their own copy of a well-known file, so its versions do not matter."""
+        """Returns the name of a file or type that the schema and its references define in different ways, or None.
+
+        Well-known files may differ, because clients use their own copies.
+        """
         if path := find_conflicting_file(each for each in self._every_reference() if not well_known.is_known(each[0])):
             return path
         types: dict[str, Declaration] = {}

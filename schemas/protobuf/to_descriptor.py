@@ -142,7 +142,9 @@ def _numbers(ranges: Ranges, most: int) -> list[tuple[int, int]]:
 
 
 def _default(type_: str, text: str) -> str:
-    """A descriptor has numbers in decimal, and bytes with the escapes of C."""
+    """Converts a field's default from .proto text to a descriptor's form: numbers in decimal, and bytes
+    with C escapes.
+    """
     if type_ == "bytes":
         return re.sub(r"[^ !#-&(-\[\]-~]", lambda found: f"\\{ord(found[0]) & 0xFF:03o}", text)
     if type_ in SCALARS and type_ != "string" and (found := _OTHER_BASE.fullmatch(text)):

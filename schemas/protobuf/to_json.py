@@ -22,7 +22,10 @@ class JsonPrinter:
         self._json_names = json_names
 
     def message(self, message: Any) -> Any:
-        """It may clear the message. Raises MismatchError."""
+        """Returns a Protobuf message as a JSON value, and may clear the message's fields in the process.
+
+        Raises MismatchError if it has no JSON form.
+        """
         name = message.DESCRIPTOR.full_name
         if name not in descriptors.WITH_OWN_JSON:
             return self._fields(message)
@@ -41,7 +44,7 @@ class JsonPrinter:
         return kind and self._field(message.DESCRIPTOR.fields_by_name[kind], getattr(message, kind))
 
     def default(self, field: Any) -> Any:
-        """Returns the value of a field without presence that is not set."""
+        """Returns the JSON value of an unset field that has no presence tracking."""
         return self._field(field, () if is_repeated(field) else field.default_value)
 
     def _fields(self, message: Any) -> dict[str, Any]:

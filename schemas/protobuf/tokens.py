@@ -27,7 +27,7 @@ ESCAPES = dict(zip("abfnrtv", "\a\b\f\n\r\t\v", strict=True))
 
 
 class Tokens:
-    """`kind` and `text` are those of the next token."""
+    """A stream of the tokens of a .proto file. `kind` and `text` describe the next token."""
 
     def __init__(self, text: str) -> None:
         self._source = text
@@ -67,14 +67,17 @@ class Tokens:
         return True
 
     def skip_keyword(self, keyword: str) -> bool:
-        """Like `skip`, for a keyword before a type. A full name needs no space before its dot: `repeated.a.B`."""
+        """Consumes a keyword that precedes a type, and returns whether it was there.
+
+        Unlike `skip`, this also handles `repeated.a.B`, where a qualified name follows without a space.
+        """
         if not self.text.startswith(f"{keyword}."):
             return self.skip(keyword)
         self.text = self.text.removeprefix(keyword)
         return True
 
     def signed_word(self, what: str) -> str:
-        """A minus sign may stand apart."""
+        """Consumes and returns a word, including a leading minus sign that is separated from it by whitespace."""
         word = self.word(what)
         return word + self.word(what) if word == "-" else word
 
@@ -88,7 +91,7 @@ class Tokens:
         return checked_name(self.take())
 
     def name(self, what: str) -> str:
-        """A qualified name may have whitespace around its dots."""
+        """Consumes and returns a qualified name, which may have whitespace around its dots."""
         name = self.word(what)
         while self.kind == "word" and (name.endswith(".") or self.text.startswith(".")):
             name = checked_name(name + self.take())
@@ -102,7 +105,7 @@ class Tokens:
         return sign * int(digits, 16 if "x" in digits else 8 if _OCTAL.fullmatch(digits) else 10)
 
     def string(self, what: str) -> str:
-        """Adjacent string literals are concatenated."""
+        """Consumes a string literal, and returns its unescaped value. Adjacent literals are concatenated."""
         if self.kind != "string":
             self.expected(what)
         pieces = []

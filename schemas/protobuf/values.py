@@ -1,4 +1,6 @@
-"""Converts between Protobuf's JSON mapping and message indexes followed by the message's bytes."""
+"""Converts Protobuf values between JSON and Confluent's wire format: the message indexes, followed by the message's
+bytes.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,10 @@ _CAUSE_CHARACTERS = 300
 
 
 class Codec:
-    """Each schema has a pool of its own, because versions of a schema declare the same names."""
+    """Encodes and decodes the values of one Protobuf schema.
+
+    Each codec has its own descriptor pool, because the versions of a schema declare the same names.
+    """
 
     def __init__(self, unit: Unit, references: Mapping[str, Unit], messages_of: Unit) -> None:
         self._pool = descriptor_pool.DescriptorPool()
@@ -53,7 +58,10 @@ class Codec:
         return message_type(self._new(self._names[self._find(name)]).DESCRIPTOR)
 
     def encode(self, value: Any, name: str | None) -> bytes:
-        """The value's own `@type` overrides `name`."""
+        """Encodes a JSON value as the message called `name` (by default the first), preceded by its message indexes.
+
+        An `@type` key in the value overrides `name`.
+        """
         indexes = self._find(name)
         if isinstance(value, dict) and TYPE in value and self._names[indexes] != ANY:
             value = dict(value)
@@ -79,7 +87,10 @@ class Codec:
         return _read_indexes(data)[1]
 
     def decode(self, data: bytes, json_names: bool) -> Any:
-        """The value names its message in `@type` if `encode` would take it for the file's first message."""
+        """Decodes message indexes and a message to a JSON value.
+
+        The value gets an `@type` key if `encode` would otherwise mistake it for the file's first message.
+        """
         try:
             indexes, start = _read_indexes(data)
         except DecodeError:
@@ -117,7 +128,10 @@ def _invalid(name: str, error: Exception) -> InvalidValueError:
 
 
 def _index_bytes(indexes: tuple[int, ...]) -> bytes:
-    """The count and the indexes as zigzag varints. A single 0 stands for the first message."""
+    """Encodes message indexes as zigzag varints, preceded by their count.
+
+    The first message is encoded as a single 0.
+    """
     out = bytearray()
     for number in (0,) if indexes == (0,) else (len(indexes), *indexes):
         number <<= 1
@@ -140,6 +154,8 @@ def _read_indexes(data: bytes) -> tuple[tuple[int, ...], int]:
 
 
 def _cause(error: Exception) -> str:
-    """The library's message, as the end of ours. It may repeat any part of the value."""
+    """Returns the `protobuf` library's error text, shortened and without control characters, since it may quote any
+    part of the value.
+    """
     text = str(error).partition("\n")[0].removeprefix("Couldn't build proto file into descriptor pool: ")
     return "".join(each if each.isprintable() else "?" for each in text[:_CAUSE_CHARACTERS]).rstrip(". ")

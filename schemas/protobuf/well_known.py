@@ -36,7 +36,7 @@ _CONFLUENT = {
 
 
 def known(name: str) -> Mapping[str, Unit]:
-    """The files, by their paths, in which a full name may be declared."""
+    """Returns the well-known files, by path, that could declare the fully qualified `name`."""
     if not name.startswith(("google.", "confluent.")):
         return {}
     package = next((each for each in (*_MODULES, "confluent.") if name.startswith(each)), None)

@@ -21,7 +21,10 @@ _VARINT, _FIXED64, _SIZED, _GROUP_START, _GROUP_END, _FIXED32 = range(6)
 
 
 class PartCounter:
-    """Counts the parts of one value. A message counts with all its fields, because its JSON has their defaults."""
+    """Counts the parts (messages, fields and elements) of one value against a limit.
+
+    A message counts with all its declared fields, because its JSON includes their defaults.
+    """
 
     def __init__(self, limit: int, subject: str) -> None:
         self.budget = Budget(limit, f"The {subject} has more than the limit of {limit:,} parts.")
@@ -47,7 +50,7 @@ class PartCounter:
 
 
 def packed_type(any_: Any, url: str) -> Any:
-    """The message that an Any names, or None."""
+    """Returns the descriptor of the message type that an Any's type URL names, or None if it is unknown."""
     with suppress(KeyError, TypeError, ValueError):
         return any_.file.pool.FindMessageTypeByName(url.rpartition("/")[2])
     return None
@@ -63,7 +66,10 @@ def read_varint(data: bytes | memoryview, position: int) -> tuple[int, int]:
 
 
 def count_parts(descriptor: Any, data: bytes, limit: int, subject: str) -> None:
-    """Raises LimitExceededError, or DecodeError."""
+    """Checks that an encoded message has at most `limit` parts (messages, fields and elements).
+
+    Raises LimitExceededError if it has more, or DecodeError if it is malformed.
+    """
     count_more_parts(descriptor, data, PartCounter(limit, subject), 1)
 
 
