@@ -5,8 +5,9 @@
     ZooKeeper ─ znode_watcher.py ─→ Tree ────┘ configs.py    └─→ requests ─ bridge.py ─→ cluster
                                                elections.py, all of them pure
 
-All of a bridge's state is in the cluster or in ZooKeeper, so it can stop at any moment and another one continues.
-`SEEN` holds a copy of the data that the bridge has processed, which distinguishes a tool's change from stale data.
+Start with `bridge.py`. All of a bridge's state is in the cluster or in ZooKeeper, so it can stop at any moment and
+another one continues. `SEEN` holds a copy of the data that the bridge has processed, which distinguishes a tool's
+change from stale data.
 
 If the cluster and a tool change the same thing, the cluster wins, except for individual settings. The bridge never
 writes to the metadata of an Apache Kafka cluster, so that a migrated one can still be rolled back. Topic settings are

@@ -49,7 +49,10 @@ T = TypeVar("T")
 
 PAUSE_S: Final = 1.0
 SHARE_OF_TIME: Final = 10
-"""Polling takes at most one part in this many of the time."""
+"""The pause between polls, as a multiple of the time that the last poll of the cluster took.
+
+This limits the load on a slow cluster.
+"""
 
 _PASSWORDS: Final = (
     "the nodes in ZooKeeper do not hold enough of a password to set it; use kafka-configs --bootstrap-server"
@@ -66,7 +69,10 @@ class Bridge:
         echo: Callable[[str], None] = lambda text: None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """`protocol` is the security protocol of `client`. `wake` is set when ZooKeeper changes."""
+        """Creates a bridge between a ZooKeeper session and a cluster.
+
+        `protocol` is the security protocol of `client`. `wake` must be set when ZooKeeper changes.
+        """
         self._session = session
         self._client = client
         self._wake = wake
@@ -83,7 +89,10 @@ class Bridge:
         self._took_s = 0.0
 
     def run(self, stop: Event) -> None:
-        """Runs until `stop` is set and the bridge is woken. Raises BridgeError if no bridge can run here."""
+        """Runs the bridge until `stop` is set; set `wake` too, to interrupt its wait.
+
+        Raises BridgeError if no bridge can run on this ZooKeeper.
+        """
         while True:
             self._wake.clear()
             if stop.is_set():
@@ -108,7 +117,10 @@ class Bridge:
         return PAUSE_S / SHARE_OF_TIME
 
     def sync(self) -> bool:
-        """Synchronizes both sides, and returns whether there were no requests for the cluster."""
+        """Synchronizes ZooKeeper and the cluster once.
+
+        Returns False if tools had requests for the cluster, so that the next poll should follow soon.
+        """
         if self._cluster_id is None:
             self._cluster_id = self._client.retry(self._client.view).cluster_id or ""
         if not self._session.is_active:
@@ -156,7 +168,10 @@ class Bridge:
         return [admin_request for plan in plans for admin_request in plan.requests]
 
     def _execute(self, admin_request: AdminRequest) -> bool:
-        """Returns whether the request was executed or rejected; otherwise it must be retried."""
+        """Sends a tool's request to the cluster, and records the outcome in ZooKeeper.
+
+        Returns True if it was executed or rejected, and False if it must be retried.
+        """
         what = describe_request(admin_request.request)
         try:
             refused = execute(admin_request.request, self._client)
@@ -183,7 +198,9 @@ class Bridge:
         return True
 
     def _without_cluster(self) -> None:
-        """Removes the brokers from ZooKeeper once they have been unreachable for the length of a session."""
+        """Removes the brokers' znodes once the cluster has been unreachable for as long as a ZooKeeper
+        session timeout.
+        """
         if self._clock() - self._seen_s < SESSION_S or not self._session.is_active or self._cluster_id is None:
             return
         nobody = Snapshot(self._cluster_id, {}, None, {})
@@ -194,7 +211,7 @@ class Bridge:
             return
 
     def _report(self, text: str, *, is_news: bool = True) -> None:
-        """Reports a status, but not twice in a row."""
+        """Prints a status line, unless it repeats the previous line or `is_news` is False."""
         if is_news and text != self._last_line:
             self._last_line = text
             self._echo(text)
@@ -211,11 +228,14 @@ def _different(now: Mapping[T, object], before: Mapping[T, object]) -> set[T]:
 
 
 class InvalidRequestError(ClientError):
-    """No cluster could execute the request. The message says why."""
+    """Raised when a tool's request is invalid, so that no cluster could execute it. The message says why."""
 
 
 def execute(request: Operation, client: Client) -> list[str]:
-    """Executes a tool's admin request. Describes its rejected parts; raises ClientError if it failed as a whole."""
+    """Executes a tool's admin request, and returns a message for each part that was rejected.
+
+    Raises ClientError if the whole request failed.
+    """
     match request:
         case CreateTopic():
             if not request.assignment:

@@ -47,12 +47,14 @@ FOLDERS: Final = (
     "/latest_producer_id_block",
     "/log_dir_event_notification",
 )
-"""Kafka's tools and the bridge expect these znodes to exist."""
+"""The znodes that Kafka's tools and the bridge expect to exist."""
 
 
 def why_not_here(cluster_id: str, tree: Tree, session: int) -> str | None:
-    """Returns the reason why the bridge must not write here, if any. `tree` must contain the znodes that are read
-    below."""
+    """Returns why the bridge must not write to this ZooKeeper, or None if it may.
+
+    `tree` must contain the cluster id, broker, controller, topic and bridge znodes that exist.
+    """
     found = content(node.data).get("id") if (node := tree.get(CLUSTER_ID)) else None
     if found is not None and found != cluster_id:
         return f"it belongs to another cluster: {found}, and the brokers are of {cluster_id}"
@@ -72,7 +74,10 @@ def _is_foreign(tree: Tree, path: str, session: int) -> bool:
 
 
 def plan_brokers(cluster: Snapshot, tree: Tree, protocol: str, now_ms: int) -> Iterator[Change]:
-    """`protocol` is the bridge's security protocol. Tools get the same addresses as the bridge."""
+    """Yields the changes that bring the znodes of the cluster id, the brokers and the controller up to date.
+
+    `protocol` is the bridge's security protocol; tools get the same broker addresses as the bridge.
+    """
     yield from write_if_changed(tree, CLUSTER_ID, write_object({"version": "1", "id": cluster.cluster_id}))
     for name in [*tree.children(BROKERS)]:
         if not name.isdecimal() or int(name) not in cluster.brokers:
@@ -110,7 +115,9 @@ def _registration(broker: Node, protocol: str) -> dict[str, Any]:
 
 
 def _write_with_timestamp(tree: Tree, path: str, value: dict[str, Any], now_ms: int) -> Iterator[Change]:
-    """Yields the change of a znode that includes the time of its last change."""
+    """Yields a write of `value` and the current timestamp to an ephemeral znode, unless the znode differs only in its
+    timestamp.
+    """
     node = tree.get(path)
     if node is None or {**content(node.data), "timestamp": None} != {**value, "timestamp": None}:
         data = write_object({**value, "timestamp": str(now_ms)})

@@ -27,7 +27,9 @@ TOPICS_PER_POLL: Final = 200
 """The number of topics whose settings one poll refreshes."""
 TOPICS_A_REQUEST: Final = 500
 POLLS_AFTER_CHANGE: Final = 3
-"""How many polls reread altered settings, since the first broker may not have the change yet."""
+"""How many polls reread a resource's settings after they were altered, since the first broker asked may not have the
+change yet.
+"""
 OF_TOPIC: Final = 1
 OF_BROKER: Final = 2
 OF_ALL_BROKERS: Final = 3
@@ -40,7 +42,7 @@ class ClusterReader:
         self._configs: dict[str, Config] = {}
         self._altered: dict[str, int] = {}
         self.recent: set[str] = set()
-        """The znodes whose settings were altered just before the last polls."""
+        """The paths of the config znodes whose settings were altered within the last few polls."""
         self._turn: list[str] = []
         self._brokers_turn: list[str] = []
 
@@ -50,7 +52,7 @@ class ClusterReader:
         self._altered[path] = POLLS_AFTER_CHANGE
 
     def poll(self) -> Snapshot:
-        """Raises ClientError."""
+        """Reads and returns the cluster's current state. Raises ClientError if that fails."""
         # Read before the topics, so that a finished reassignment has its final replicas there.
         under_way = reassignments(self._client)
         quorum, _ = describe_quorum(self._client, of_controllers=False)
@@ -89,7 +91,10 @@ class ClusterReader:
             self._read(TOPIC, names[start : start + TOPICS_A_REQUEST], TOPIC_CONFIGS, OF_TOPIC)
 
     def _read_brokers(self, names: Sequence[str], altered: Iterable[str]) -> None:
-        """Only a broker itself can report its settings."""
+        """Reads the settings of new or altered brokers, and of one more in rotation.
+
+        Each needs its own request, because only a broker itself can report its settings.
+        """
         if not self._brokers_turn:
             self._brokers_turn = [*names]
         due = {

@@ -1,4 +1,5 @@
-"""Settings of topics and brokers, and quotas: {"version":1,"config":{"retention.ms":"1000"}}.
+"""Synchronizes the znodes of topic settings, broker settings and quotas, such as
+{"version":1,"config":{"retention.ms":"1000"}}.
 
     /config/topics/NAME, /config/brokers/ID, /config/users/NAME, /config/users/NAME/clients/NAME, /config/clients/NAME,
     /config/ips/ADDRESS, with <default> for the defaults
@@ -32,16 +33,16 @@ from zookeeper.migration.znodes.configs import write_config
 from zookeeper.migration.znodes.content import from_path
 
 CHANGES: Final = "/config/changes"
-"""Tools write a change notification here."""
+"""The znode under which tools write notifications of changed settings."""
 _NAME: Final = r"(?!\.\.?(?:/|$))[^/\0-\x1f\x7f-\x9f\ud800-\uf8ff\ufff0-\uffff]+"
-"""The names that ZooKeeper accepts."""
+"""A regular expression for the znode names that ZooKeeper accepts."""
 _PATH: Final = re.compile(rf"(?:topics|brokers|clients|ips)/{_NAME}|users/{_NAME}(?:/clients/{_NAME})?")
 _KINDS: Final = {"users": USER, "clients": CLIENT_ID, "ips": IP}
 QUOTA_TYPES: Final = frozenset(_KINDS)
 
 
 def seen_path(path: str) -> str:
-    """Returns the path of a znode's copy."""
+    """Returns the path under `SEEN` at which the bridge keeps its copy of a znode's last processed data."""
     return f"{SEEN}/{quote(path[1:], safe='')}"
 
 
@@ -54,7 +55,10 @@ def read_config(tree: Tree, path: str) -> dict[str, str]:
 
 
 def plan_configs(paths: Iterable[str], cluster: Snapshot, tree: Tree) -> Plan:
-    """`paths` are those that may have changed on either side."""
+    """Plans the synchronization of settings and quotas.
+
+    `paths` are the config znodes that may have changed, in ZooKeeper or in the cluster.
+    """
     plan = Plan()
     new: set[str] = set()
     for path in sorted(paths):
@@ -94,7 +98,10 @@ def _pending_changes(path: str, there: Config, noted: Config, known: Config | No
 
 
 def _update_copy(tree: Tree, path: str, config: Config) -> list[Change]:
-    """Returns the changes to the copy. A znode without settings, like those of most topics, has no copy."""
+    """Returns the changes that store `config` in the bridge's copy of a config znode.
+
+    A znode without settings, as for most topics, has no copy.
+    """
     return [
         *(
             write_if_changed(tree, seen_path(path), write_config(config))

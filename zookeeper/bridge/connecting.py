@@ -12,11 +12,17 @@ from zookeeper.bridge.errors import NOT_AUTHORIZED, BridgeError
 from zookeeper.migration.kazoo_client import CONNECT_S, Login, new_client
 
 SESSION_S: Final = 18.0
-"""After this long without a heartbeat, tools see no brokers. It is Kafka's default for brokers."""
+"""The bridge's ZooKeeper session timeout, which is Kafka's default for brokers.
+
+This long after the bridge's last heartbeat, tools see no brokers.
+"""
 
 
 def connect(address: str, login: Login = Login(), session_s: float = SESSION_S) -> KazooClient:  # noqa: B008
-    """Returns a client. `address` is HOST:PORT,HOST:PORT/CHROOT; a missing chroot is created. Raises BridgeError."""
+    """Connects to ZooKeeper, and returns the started client.
+
+    `address` is HOST:PORT,HOST:PORT/CHROOT; a missing chroot is created. Raises BridgeError.
+    """
     hosts, _, chroot = address.partition("/")
     chroot = chroot.strip("/")
     if chroot:

@@ -1,4 +1,4 @@
-"""Reassignments and elections that tools request.
+"""Plans the reassignments and preferred leader elections that tools request through znodes.
 
     /admin/reassign_partitions            {"version":1,"partitions":[{"topic":"a","partition":0,"replicas":[1,2]}]}
     /admin/preferred_replica_election     {"version":1,"partitions":[{"topic":"a","partition":0}]}

@@ -20,7 +20,7 @@ Config = Mapping[str, str]
 
 
 class Snapshot(NamedTuple):
-    """The cluster at one moment."""
+    """The state of the cluster at one moment, as the bridge mirrors it."""
 
     cluster_id: str
     brokers: Mapping[int, Node]
@@ -29,7 +29,10 @@ class Snapshot(NamedTuple):
     topics: Mapping[str, Topic]
     reassignments: Mapping[TopicPartition, Reassignment] = {}
     configs: Mapping[str, Config] = {}
-    """The dynamic settings, by the path of their znode. Unknown ones are absent."""
+    """The dynamic settings and quotas, by the path of their znode.
+
+    Resources whose settings have not been read are absent.
+    """
     knows_quotas: bool = False
     """Whether `configs` includes all quotas."""
 
@@ -62,7 +65,7 @@ class Elect(NamedTuple):
 
 
 class Alter(NamedTuple):
-    """Changes the settings of the entity whose znode is `path`."""
+    """A request to change the settings or quotas of the entity whose config znode is `path`."""
 
     path: str
     changes: Config

@@ -38,7 +38,10 @@ TRANSACTIONS_AT_ONCE: Final = 20
 
 class Session:
     def __init__(self, client: KazooClient, wake: Callable[[], None]) -> None:
-        """`wake` is called from another thread when a watched znode changes."""
+        """Wraps a connected kazoo client.
+
+        `wake` is called from another thread when a watched znode or the connection state changes.
+        """
         self._client = client
         self._wake = wake
         self._changed: set[str] = set()
@@ -48,12 +51,15 @@ class Session:
         self._epoch_version = 0
         self.epoch = 0
         self.has_watches = False
-        """Whether every change has been reported since this was set. Watches end with the connection."""
+        """Whether the bridge's watches are intact, so that no change in ZooKeeper has been missed.
+
+        A lost connection resets it.
+        """
         client.add_listener(self._state_changed)
 
     @property
     def id(self) -> int:
-        """Raises DisconnectedError while there is no connection."""
+        """The ZooKeeper session id. Raises DisconnectedError while there is no connection."""
         found = self._client.client_id
         if found is None:
             raise DisconnectedError
@@ -71,7 +77,10 @@ class Session:
     # ---- election
 
     def take_over(self, cluster_id: str) -> bool:
-        """Returns whether this bridge is now the active one. Raises BridgeError if none may run here."""
+        """Tries to become the active bridge, and returns whether that succeeded.
+
+        Raises BridgeError if no bridge may use this ZooKeeper.
+        """
         with _translate_errors():
             tree = self._read_ownership()
             if BRIDGE not in tree:
@@ -98,14 +107,16 @@ class Session:
             return True
 
     def _read_ownership(self) -> Tree:
-        """Reads the znodes that show the tree's owner. The bridge's marker is read last: if it is absent then, the
-        znodes read before it are not a bridge's."""
+        """Reads the znodes that show whether a bridge or Apache Kafka owns this ZooKeeper path.
+
+        The bridge's marker is read last: if it is absent then, the znodes read before it were not written by a bridge.
+        """
         ids = [f"{BROKERS}/{name}" for name in self._names(BROKERS)]
         topics = {topic_path(name): Node() for name in self._names(TOPICS)}
         return Tree({**topics, **dict(self.get([CLUSTER_ID, CONTROLLER, *ids, BRIDGE]))})
 
     def check(self, cluster_id: str, tree: Tree) -> None:
-        """Raises BridgeError if foreign znodes have appeared."""
+        """Raises BridgeError if `tree` has znodes of Apache Kafka or of another cluster."""
         try:
             self._check(cluster_id, tree)
         except BridgeError:
@@ -134,7 +145,10 @@ class Session:
     # ---- reading
 
     def get(self, paths: Iterable[str], *, watch: bool = False) -> Iterator[tuple[str, Node]]:
-        """Yields the znodes that exist. With `watch`, the next change of each appears in `changed`."""
+        """Reads znodes, and yields (path, znode) for each that exists.
+
+        With `watch`, the next change of each znode is reported by `changed`.
+        """
         told = self._node_changed if watch else None
         for path, (data, stat) in self._ask(paths, lambda path: self._client.get_async(path, watch=told)):
             yield path, Node(data or b"", stat.version, stat.ephemeralOwner or 0)
@@ -145,7 +159,7 @@ class Session:
         yield from self._ask(paths, lambda path: self._client.get_children_async(path, watch=told))
 
     def changed(self) -> set[str]:
-        """Returns the watched nodes whose data has changed since the last call."""
+        """Returns the paths of the watched znodes whose data has changed since the last call."""
         changed, self._changed = self._changed, set()
         return changed
 

@@ -1,4 +1,4 @@
-"""Topics and their partitions, in the form that Kafka 2.8 and 3.x wrote.
+"""Synchronizes the znodes of topics and their partitions, in the form that Kafka 2.8 and 3.x wrote.
 
     /brokers/topics/NAME                       {"partitions":{"0":[1,2]},"topic_id":"...","adding_replicas":{},
                                                 "removing_replicas":{},"version":3}
@@ -36,7 +36,11 @@ NO_LEADER: Final = -1
 
 
 def plan_topics(names: Iterable[str], cluster: Snapshot, tree: Tree, epoch: int) -> Plan:
-    """`names` are those that may have changed on either side, and `epoch` is that of the bridge."""
+    """Plans the synchronization of topics.
+
+    `names` are the topics that may have changed, in ZooKeeper or in the cluster, and `epoch` is the bridge's controller
+    epoch.
+    """
     plan = Plan()
     for name in names:
         topic, node = cluster.topics.get(name), tree.get(topic_path(name))
@@ -66,7 +70,10 @@ def plan_topics(names: Iterable[str], cluster: Snapshot, tree: Tree, epoch: int)
 
 
 def replicas_in(node: Node) -> list[list[int]]:
-    """Returns the replicas of each partition in a znode, in order; empty if it is invalid."""
+    """Returns the replicas of each partition in a topic's znode, in partition order.
+
+    The result is empty if the znode is invalid.
+    """
     partitions = content(node.data).get("partitions")
     if not isinstance(partitions, dict):
         return []
@@ -83,7 +90,10 @@ def _id_in(node: Node) -> object:
 
 
 def _is_of(topic: Topic, node: Node) -> bool:
-    """Tools of Kafka 2.7 and older write no id, so a znode without one matches any topic of its name."""
+    """Whether a topic znode belongs to this topic, by topic id.
+
+    Tools of Kafka 2.7 and older write no id, so a znode without an id matches any topic of its name.
+    """
     return _id_in(node) in (None, uuid_to_string(topic.id))
 
 
@@ -145,8 +155,10 @@ def _state(partition: Partition) -> dict[str, Any]:
 
 
 def _remove_topic(tree: Tree, name: str) -> Iterator[Change]:
-    """Yields the removal of a topic's znodes. Its own comes last: while it exists, the others are known to be
-    leftovers."""
+    """Yields the deletions of a topic's znodes.
+
+    The topic's own znode comes last, so that after an interruption the others are still recognized as leftovers.
+    """
     config = f"{TOPIC_CONFIGS}/{name}"
     for path in (config, seen_path(config), topic_path(name)):
         yield from remove_recursively(tree, path)

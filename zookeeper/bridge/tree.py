@@ -12,11 +12,11 @@ from typing import Any, Final, NamedTuple
 from zookeeper.migration.kazoo_client import Change
 
 BRIDGE: Final = "/barnabas/bridge"
-"""Marks the tree as maintained by a bridge, and names the cluster."""
+"""The znode that marks this ZooKeeper path as maintained by a bridge. It contains the cluster id."""
 ACTIVE: Final = f"{BRIDGE}/active"
 """The ephemeral znode of the active bridge."""
 SEEN: Final = f"{BRIDGE}/seen"
-"""The parent of the copies of znodes that the bridge has processed."""
+"""The znode under which the bridge keeps copies of the znodes that it has processed."""
 
 
 class Node(NamedTuple):
@@ -41,7 +41,7 @@ class Tree:
         return self._nodes.get(path)
 
     def children(self, path: str) -> Iterable[str]:
-        """Returns the names of a node's children."""
+        """Returns the names of a znode's children."""
         return self._children.get(path, {})
 
     def put(self, path: str, node: Node) -> None:
@@ -59,7 +59,7 @@ class Tree:
             del self._children[parent][name]
 
     def take(self, change: Change, owner: int) -> None:
-        """Applies a change that was made in ZooKeeper, by the session `owner`."""
+        """Updates the tree with a change that the session `owner` has made in ZooKeeper."""
         if change.data is None:
             self.remove(change.path)
         elif change.version is None:
@@ -70,7 +70,7 @@ class Tree:
 
 
 def ancestors(path: str) -> Iterator[str]:
-    """Yields the paths of all nodes above one, from the top."""
+    """Yields the paths of a znode's ancestors, from the top down, excluding the root."""
     end = path.find("/", 1)
     while end > 0:
         yield path[:end]
@@ -78,7 +78,7 @@ def ancestors(path: str) -> Iterator[str]:
 
 
 def write_if_changed(tree: Tree, path: str, data: bytes, *, is_ephemeral: bool = False) -> Iterator[Change]:
-    """Yields the change that gives a node this data, if it has other data."""
+    """Yields the change that creates or updates a znode with this data, unless the znode already has it."""
     node = tree.get(path)
     if node is None:
         yield Change(path, data, None, is_ephemeral)
@@ -87,7 +87,7 @@ def write_if_changed(tree: Tree, path: str, data: bytes, *, is_ephemeral: bool =
 
 
 def create_if_missing(tree: Tree, path: str) -> Iterator[Change]:
-    """Yields the change that makes a node without data, if it is not there."""
+    """Yields the change that creates an empty znode, unless the znode exists."""
     if path not in tree:
         yield Change(path, b"")
 
@@ -102,7 +102,7 @@ def remove_recursively(tree: Tree, path: str) -> Iterator[Change]:
 
 
 def content(data: bytes) -> dict[str, Any]:
-    """Returns the JSON object in a node; an empty one where there is none. Tools may write anything."""
+    """Parses a znode's data as a JSON object. Anything else gives an empty dict, because tools may write anything."""
     try:
         value = json.loads(data)
     except (ValueError, RecursionError):

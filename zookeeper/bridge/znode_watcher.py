@@ -1,7 +1,7 @@
 """Keeps the bridge's copy of its znodes up to date.
 
-All are read once, and again after a lost connection. After that a poll costs a few requests: child lists, and znodes
-whose watches fired. Settings are read after a notification in /config/changes, as brokers did.
+All znodes are read once, and again after a lost connection. After that a poll costs a few requests: child lists, and
+znodes whose watches fired. Settings are read after a notification in /config/changes, as brokers did.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ class ZnodeWatcher:
     def __init__(self, session: Session) -> None:
         self._session = session
         self._watched: set[str] = set()
-        """Topics whose znode has a watch."""
+        """The names of the topics whose znode has a watch."""
         self.tree = Tree()
 
     def poll(self) -> ChangedZnodes:
@@ -74,7 +74,7 @@ class ZnodeWatcher:
         return {*self.tree.children(TOPICS), *self.tree.children(DELETED_TOPICS)}
 
     def configs(self) -> set[str]:
-        """Returns the nodes that may have settings."""
+        """Returns the paths of all znodes in the tree that may hold settings or quotas."""
         found = {f"{folder}/{name}" for folder in CONFIG_FOLDERS for name in self.tree.children(folder)}
         return found | {
             f"{USERS}/{user}/clients/{name}"
@@ -132,7 +132,7 @@ class ZnodeWatcher:
             self.tree.put(path, node)
 
     def _read_anew(self, paths: Iterable[str]) -> None:
-        """Reads nodes that may be gone."""
+        """Reads znodes into the tree again, and removes those that no longer exist."""
         paths = [*paths]
         found = dict(self._session.get(paths))
         for path in paths:

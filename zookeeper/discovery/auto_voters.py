@@ -60,7 +60,7 @@ def _key(state: DescribeQuorumResponse.ReplicaState) -> ReplicaKey:
 
 
 async def _make(quorum: QuorumMember, change: VoterChange) -> bool:
-    """Returns whether the change is committed."""
+    """Adds or removes a voter, and returns whether the change was committed."""
     config = quorum.raft.config
     request: Message = rpc.remove_voter_request(config.cluster_id, change.key)
     if change.is_added:

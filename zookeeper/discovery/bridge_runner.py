@@ -33,8 +33,11 @@ class BridgeRunner:
         self._logged_reason = ""
 
     def ensure(self, session: int) -> None:
-        """Starts a bridge unless one runs. After a new `session` of the node it needs a new client too; see
-        connection.py."""
+        """Starts the bridge thread unless it is running.
+
+        It is restarted if `session`, the count of the node's ZooKeeper sessions, has changed, because it then needs a
+        new client too (see connection.py).
+        """
         is_recent = time.monotonic() - self._began_s < AGAIN_S
         if self._thread is not None and session == self._session and (self._thread.is_alive() or is_recent):
             return
@@ -97,7 +100,10 @@ class BridgeRunner:
 
 
 def _remove_other_cluster(zookeeper: KazooClient, cluster_id: str) -> None:
-    """Removes the znodes left by the bridge of a replaced cluster. Its marker is removed last, in case of a crash."""
+    """Deletes the znodes left by the bridge of a cluster that this one has replaced.
+
+    The bridge's marker znode is deleted last, so that a crash in between is harmless.
+    """
     from zookeeper.bridge.brokers import FOLDERS
     from zookeeper.bridge.tree import ACTIVE, BRIDGE, content
 

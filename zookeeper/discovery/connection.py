@@ -1,7 +1,8 @@
-"""The blocking connection to ZooKeeper: reads a View, and writes the roster and the presence.
+"""A node's blocking connection to ZooKeeper, which reads and writes the znodes by which nodes find each other
+(`roster.py`).
 
-After any failure the next call creates a new client. A ZooKeeper that has lost its data rejects the old one forever,
-because that client has seen later transactions.
+After any failure the next call creates a new client. A ZooKeeper that has lost its data would reject the old client
+forever, because that client has seen later transactions.
 
 With `zookeeper.set.acl=true` only the node's login may change new znodes. Otherwise they inherit their parent's ACL.
 ZooKeeper hides digests from a client without ADMIN: such users are left out with a warning, and all who may create
@@ -43,7 +44,7 @@ from zookeeper.migration.znodes.cluster import BROKERS, CLUSTER_ID
 from zookeeper.migration.znodes.topics import TOPICS
 
 SESSION_S: Final = 6.0
-"""How long the presence of a killed node remains."""
+"""The ZooKeeper session timeout, which is how long a killed node's presence znode remains."""
 PROBE_S: Final = 1.0
 HANDSHAKE_S: Final = 10.0
 RESPONSE_TIMEOUT_S: Final = 3.0
@@ -54,23 +55,23 @@ _NEEDS_LOGIN: Final = (
 
 
 class AccessDeniedError(DisconnectedError):
-    """ZooKeeper responds, but cannot be used as configured. Retrying does not help."""
+    """Raised when ZooKeeper responds, but cannot be used as configured. Retrying does not help."""
 
 
 class ZooKeeperConfig(NamedTuple):
     address: str
-    """HOST:PORT,HOST:PORT/CHROOT"""
+    """The ZooKeeper address, in the form HOST:PORT,HOST:PORT/CHROOT."""
     login: Login = Login()
     sets_acl: bool = False
-    """zookeeper.set.acl: only this login may change new znodes."""
+    """The value of zookeeper.set.acl: whether only this login may change the znodes that it creates."""
 
 
 class ZooKeeperConnection:
     def __init__(self, access: ZooKeeperConfig) -> None:
-        """Raises ValueError for the address."""
+        """Prepares a connection, which is opened on first use. Raises ValueError if the address is malformed."""
         self.access = access
         self.wake: Callable[[], None] = lambda: None
-        """Another thread calls this when the roster or a presence has changed."""
+        """A callback that is called from another thread when the roster znode or a presence znode has changed."""
         hosts, _, chroot = access.address.partition("/")
         self._hosts = "".join(hosts.split())
         self._servers = collect_hosts(self._hosts)[0]
@@ -79,14 +80,17 @@ class ZooKeeperConnection:
         self._root = f"/{chroot.strip('/')}".rstrip("/")
         self._client: KazooClient | None = None
         self._version: int | None = None
-        """The roster's version at the last poll."""
+        """The version of the roster znode at the last poll; None if it did not exist."""
         self._shown: Presence | None = None
         self.sessions = 0
         self.local_host: str | None = None
         """The local address of the connection to ZooKeeper."""
 
     def poll(self, token: str) -> View:
-        """Raises DisconnectedError."""
+        """Reads the cluster's roster and the other processes' presence znodes, and watches them.
+
+        `token` identifies this process. Raises DisconnectedError.
+        """
         with self._connected() as client:
             found = _wait_for_result(client.get_async(self._root + ROSTER, watch=self._on_change))
             tokens = _wait_for_result(client.get_children_async(self._root + NODES, watch=self._on_change)) or []
@@ -98,8 +102,11 @@ class ZooKeeperConnection:
             return View(found and _decode(found[0], Roster), others, *self._occupant(client))
 
     def _occupant(self, client: KazooClient) -> tuple[bool, str | None]:
-        """A bridge writes its marker first and removes it last, so the marker is read before and after its other
-        znodes."""
+        """Returns whether Apache Kafka uses this ZooKeeper path, and the cluster id in /cluster/id.
+
+        A bridge's znodes look like Kafka's. A bridge writes its marker first and removes it last, so the marker is read
+        both before and after the other znodes.
+        """
         before = client.exists_async(self._root + ACTIVE), client.exists_async(self._root + BRIDGE)
         cluster = client.get_async(self._root + CLUSTER_ID)
         folders = [client.exists_async(self._root + each) for each in (BROKERS, TOPICS)]
@@ -111,7 +118,10 @@ class ZooKeeperConnection:
         return (has_brokers and not is_active) or (not has_bridge and (has_topics or found is not None)), shown_id
 
     def write(self, roster: Roster) -> bool:
-        """Replaces the roster of the last poll. Returns False if another node was first. Raises DisconnectedError."""
+        """Writes the roster znode, provided that it has not changed since the last poll.
+
+        Returns False if another node changed it first. Raises DisconnectedError.
+        """
         with self._connected() as client:
             data = msgspec.json.encode(roster)
             try:
@@ -124,7 +134,7 @@ class ZooKeeperConnection:
             return True
 
     def show(self, presence: Presence) -> None:
-        """Raises DisconnectedError."""
+        """Creates or updates this process's ephemeral presence znode. Raises DisconnectedError."""
         with self._connected() as client:
             path, data = self._path(presence.token), msgspec.json.encode(presence)
             if self._shown is None:
@@ -136,14 +146,17 @@ class ZooKeeperConnection:
             self._shown = presence
 
     def hide(self) -> None:
-        """Raises DisconnectedError."""
+        """Deletes this process's presence znode, if it has one. Raises DisconnectedError."""
         if self._shown is not None:
             with self._connected() as client:
                 _wait_for_result(client.delete_async(self._path(self._shown.token)))
                 self._shown = None
 
     def close(self, wait_s: float = 0.0) -> None:
-        """Ends the session. That takes long if ZooKeeper is gone, so another thread does it."""
+        """Ends the ZooKeeper session on another thread, and waits at most `wait_s` for that.
+
+        Closing takes long if ZooKeeper is gone.
+        """
         client, self._client, self._shown = self._client, None, None
         if client is not None:
             thread = Thread(target=_end, args=(client,), name="zookeeper-close", daemon=True)
@@ -157,7 +170,10 @@ class ZooKeeperConnection:
         self.wake()
 
     def _create(self, client: KazooClient, path: str, data: bytes, *, is_ephemeral: bool = False) -> None:
-        """Creates missing parents too. New znodes inherit their parent's ACL."""
+        """Creates a znode and any missing parents.
+
+        New znodes inherit their parent's ACL, unless zookeeper.set.acl is on.
+        """
         parent = path.rpartition("/")[0] or "/"
         if _wait_for_result(client.exists_async(parent)) is None:
             with suppress(NodeExistsError):
@@ -195,8 +211,10 @@ class ZooKeeperConnection:
         self._client.start_async().wait(HANDSHAKE_S)
 
     def _probe(self) -> str:
-        """Returns the local address of a connection to any server. Unlike kazoo, it fails at once and with the
-        cause."""
+        """Opens a test connection to any ZooKeeper server, and returns its local address.
+
+        Unlike kazoo, this fails at once and reports the cause.
+        """
         *others, last = self._servers
         for server in others:
             with suppress(OSError):
@@ -218,7 +236,7 @@ def _local_host(server: tuple[str, int]) -> str:
 
 
 def _wait_for_result(asked: Any) -> Any:
-    """Returns None if there is no such znode."""
+    """Waits for the result of a kazoo request. Returns None if the znode does not exist."""
     try:
         return asked.get(timeout=RESPONSE_TIMEOUT_S)
     except NoNodeError:

@@ -3,7 +3,8 @@
     /barnabas/cluster        the Roster; it changes only by conditional writes
     /barnabas/nodes/TOKEN    the Presence of one process; ephemeral
 
-Ids of clusters and directories are texts, as in meta.properties.
+The roster lists the cluster's id, voters and members. A presence announces one live process. Cluster and directory ids
+are strings, as in meta.properties.
 """
 
 from __future__ import annotations
@@ -18,20 +19,23 @@ from client.addresses import Address
 
 NODES: Final = "/barnabas/nodes"
 MEMBERS_MAX: Final = 256
-"""Beyond this, the roster forgets absent nodes without a vote. They add themselves again when they start."""
+"""The number of members above which the roster drops absent nodes that are not voters.
+
+They add themselves again when they start.
+"""
 ABANDONED_MAX: Final = 64
 
 
 class Member(Struct, frozen=True):
     directory: str
-    """The id of its metadata directory."""
+    """The id of the node's metadata log directory."""
     controller: Address
     advertised: Address
-    """The address of its inter-broker listener."""
+    """The advertised address of the node's inter-broker listener."""
     direct: Address
-    """The same listener at the controller's host, for tools that cannot follow `advertised`."""
+    """The inter-broker listener's port at the controller's host, for clients that cannot reach `advertised`."""
     is_generated: bool = False
-    """Whether its id came from the roster, and not from its settings."""
+    """Whether the node's id was assigned through ZooKeeper, rather than set in its configuration."""
 
 
 class Roster(Struct, frozen=True):
@@ -40,10 +44,13 @@ class Roster(Struct, frozen=True):
     replaces: str | None = None
     """The cluster that previously used this ZooKeeper path."""
     voters: Mapping[int, str] = {}
-    """The directory of each voter, as the leader last wrote them. Empty while unknown."""
+    """The directory id of each voter, by node id, as the leader last wrote them. Empty while unknown."""
     members: Mapping[int, Member] = {}
     abandoned: tuple[str, ...] = ()
-    """Directories of voters that the quorum has given up without their majority."""
+    """The directory ids of voters that were declared lost and removed from the quorum by force.
+
+    A node with such a directory refuses to run.
+    """
     highest_id: int = -1
 
     def with_member(self, node_id: int, member: Member, present: Collection[int | None] = ()) -> Roster:
@@ -56,29 +63,32 @@ class Roster(Struct, frozen=True):
 
 class Presence(Struct, frozen=True):
     token: str
-    """Random for each process."""
+    """A random id that identifies this process."""
     node_id: int | None
-    """None until the roster has given it one."""
+    """The node's id, or None until one has been assigned through ZooKeeper."""
     directory: str
-    """The id of its metadata directory. An empty disk gets this one when it is formatted."""
+    """The id of the node's metadata log directory. An empty disk gets this id when it is formatted."""
     cluster_id: str | None
-    """None for an empty disk."""
+    """The id of the cluster that the node's data belongs to; None if its disk is empty."""
     is_running: bool = False
     leads: bool = False
     seen: tuple[str, ...] = ()
-    """The tokens of waiting processes. A presence outlives a killed process, so only this acknowledgement proves
-    liveness."""
+    """The tokens of the waiting processes that this process has seen.
+
+    A presence znode outlives a killed process, so finding its own token here is a waiting process's only proof that
+    this one is alive.
+    """
 
 
 class View(NamedTuple):
-    """The content of a ZooKeeper, without the presence of this process."""
+    """What one poll found in ZooKeeper: the cluster's roster, the other processes, and signs of Apache Kafka."""
 
     roster: Roster | None = None
     others: Sequence[Presence] = ()
     has_kafka: bool = False
-    """Whether Apache Kafka has brokers or metadata there."""
+    """Whether Apache Kafka has brokers or metadata in this ZooKeeper path."""
     shown_id: str | None = None
-    """The cluster in /cluster/id: that of Apache Kafka, or of a bridge."""
+    """The cluster id in /cluster/id, written by Apache Kafka or by a bridge."""
 
     @property
     def waiting(self) -> tuple[str, ...]:
@@ -90,6 +100,9 @@ class View(NamedTuple):
 
 
 def lost_voters(voters: Mapping[int, str], present: Sequence[Presence]) -> dict[int, str]:
-    """Returns the voters that have come back with another disk. An absent voter may still have its own."""
+    """Returns the voters whose node id is present again, but with another disk.
+
+    An absent voter is not included, since it may still have its disk.
+    """
     ids, directories = {each.node_id for each in present}, {each.directory for each in present}
     return {voter: directory for voter, directory in voters.items() if voter in ids and directory not in directories}

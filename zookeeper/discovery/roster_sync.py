@@ -1,6 +1,8 @@
-"""Runs beside a node: keeps its presence and the roster in ZooKeeper, and gives Raft the addresses from there.
+"""A background task of a running node that keeps its znodes up to date, and passes the other nodes' addresses from
+ZooKeeper to Raft.
 
-`running.py` decides. The node depends on none of this: without ZooKeeper it continues with the last addresses.
+`running.py` makes the decisions. The node depends on none of this: without ZooKeeper it continues with the last
+addresses.
 """
 
 from __future__ import annotations
@@ -39,7 +41,7 @@ T = TypeVar("T")
 
 POLL_INTERVAL_S: Final = 1.0
 HURRIED_S: Final = 0.2
-"""The poll interval while this node starts, for at most HURRY_S."""
+"""The shorter ZooKeeper poll interval that applies while this node starts, for at most HURRY_S."""
 HURRY_S: Final = 10.0
 LEAVE_S: Final = 1.0
 NEWEST: Final = 5
@@ -56,7 +58,10 @@ class RosterSync:
         roster: Roster,
         release_port: Callable[[], None],
     ) -> None:
-        """`given` are the settings that the user wrote."""
+        """Prepares the task that keeps a running node's znodes up to date.
+
+        `given` has the settings as the user wrote them.
+        """
         self._config = config
         self._given = given
         self._link = link
@@ -101,7 +106,10 @@ class RosterSync:
             await _in_thread(self._bridging.stop, LEAVE_S)
 
     async def _poll(self) -> bool:
-        """Returns whether the next poll can wait."""
+        """Polls ZooKeeper once, and acts on the result.
+
+        Returns True if the normal poll interval applies, and False if the next poll should come sooner.
+        """
         view = View()
         try:
             view = await _in_thread(self._link.poll, self._presence.token)
@@ -199,7 +207,10 @@ def advice(given: Mapping[str, str], config: NodeConfig, roster: Roster) -> str:
 
 
 async def _in_thread(work: Callable[..., T], *arguments: object) -> T:
-    """The thread is a daemon: a name lookup for a ZooKeeper that is gone must not hold up the end of the process."""
+    """Runs a blocking function on a new thread, and returns its result.
+
+    The thread is a daemon, so that a name lookup for a vanished ZooKeeper cannot delay the process's exit.
+    """
     result: Future[T] = Future()
 
     def run() -> None:

@@ -1,4 +1,5 @@
-"""The next step of a running node, given its part in the quorum and ZooKeeper. Pure.
+"""Decides a running node's next step, from its role in the quorum and the contents of ZooKeeper. This module does no
+I/O.
 
 An empty node may have founded a second cluster while the first could not reach an emptied ZooKeeper. If the first
 returns within ten minutes, the nodes of the second stop, and keep their data; after that both keep running. If two of
@@ -19,7 +20,9 @@ from zookeeper.discovery.starting import is_taken, why_abandoned, why_not_beside
 LEADERLESS_S: Final = 10.0
 """How long Raft may take to elect a leader before a node concludes that it cannot."""
 YOUNG_MS: Final = 10 * 60_000
-"""A cluster up to this age yields to the running cluster that it replaced by mistake."""
+"""The age up to which a cluster that was founded by mistake gives way to the running cluster that it replaced in
+ZooKeeper.
+"""
 
 
 class NodeState(NamedTuple):
@@ -27,11 +30,11 @@ class NodeState(NamedTuple):
     presence: Presence
     member: Member
     known: Roster
-    """The last roster of its own cluster."""
+    """The last known roster of this node's own cluster."""
     voters: Mapping[int, str]
-    """As its metadata log has them."""
+    """The directory id of each voter, by node id, according to this node's metadata log."""
     highest_id: int
-    """The highest broker id in its metadata."""
+    """The highest broker id in this node's metadata."""
     leaderless_s: float
     was_listed: bool
     """Whether this process has seen its cluster in this ZooKeeper."""
@@ -39,14 +42,17 @@ class NodeState(NamedTuple):
 
 
 class KeepRoster(NamedTuple):
-    """Write the roster if it differs. With `lost` voters, become the only voter afterwards."""
+    """The decision to write this roster to ZooKeeper if it differs from the stored one.
+
+    If `lost` names voters, the node then becomes the only voter.
+    """
 
     roster: Roster
     lost: Mapping[int, str] = {}
 
 
 class StandAside(NamedTuple):
-    """Continue with the last addresses, and write nothing."""
+    """The decision to keep running with the last known addresses, and to write nothing to ZooKeeper."""
 
     reason: str
 
@@ -88,7 +94,10 @@ def _update_roster(own: NodeState, view: View, roster: Roster) -> Roster:
 
 
 def _beside_other(own: NodeState, view: View, theirs: Roster) -> Step:
-    """An empty node may have founded the other cluster while this one could not reach ZooKeeper."""
+    """Decides what a running node does if ZooKeeper has another cluster's roster.
+
+    An empty node may have founded that cluster by mistake, while this cluster could not reach ZooKeeper.
+    """
     ours = own.known
     is_mistake = own.was_listed and max(ours.founded_ms, own.now_ms - YOUNG_MS) < theirs.founded_ms
     if is_mistake and own.presence.leads:
@@ -99,9 +108,10 @@ def _beside_other(own: NodeState, view: View, theirs: Roster) -> Step:
 
 
 def _lost_majority(own: NodeState, view: View, roster: Roster) -> dict[int, str]:
-    """Returns all other voters if each has come back with another disk; else none.
+    """Returns all other voters if every one of them has come back with another disk, and otherwise an empty dict.
 
-    The log and the roster may each be behind, so this must hold for the voters of both."""
+    Both the metadata log and the roster may be out of date, so this must hold for the voters of each.
+    """
     is_voter = own.voters.get(own.node_id) == own.presence.directory
     if not is_voter or own.leaderless_s < LEADERLESS_S or any(each.leads for each in view.others):
         return {}

@@ -35,25 +35,27 @@ INTER_BROKER: Final = "inter.broker.listener.name"
 ID_MAX: Final = 2**31 - 1
 _QUORUM_KEYS: Final = ("controller.quorum.voters", "controller.quorum.auto.join.enable")
 _PATIENT: Final = {"initial.broker.registration.timeout.ms": str(2**31 - 1)}
-"""Brokers with ZooKeeper start in any order, and at any time."""
+"""A default that makes a broker wait indefinitely to register, because ZooKeeper-mode brokers may be started in any
+order and at any time.
+"""
 
 
 class Placement(NamedTuple):
     node_id: int
     controller: Address
     others: Sequence[Address] = ()
-    """The controllers of the other nodes."""
+    """The controller addresses of the other nodes."""
     brokers: int = 1
     """The number of live nodes, including this one."""
 
 
 class OldSettings:
     def __init__(self, given: Mapping[str, str]) -> None:
-        """Raises ConfigError."""
+        """Parses the settings of a ZooKeeper-mode broker. Raises ConfigError if they are unusable."""
         self.given = given
         texts = {key: text.strip() for key, text in given.items()}
         self.node_id = _number(texts, "node.id", -1) if "node.id" in texts else _number(texts, "broker.id", -1)
-        """None if the roster must assign one."""
+        """The configured node id, or None if one must be assigned through ZooKeeper."""
         self.first_id = (_number(texts, "reserved.broker.max.id", 1000) or 0) + 1
         self._name = _find_controller_listener(texts)
         if self._name:
@@ -93,7 +95,10 @@ class OldSettings:
         }
 
     def _listeners(self, controller: Address) -> dict[str, str]:
-        """The controller uses the host and the security settings of the inter-broker listener."""
+        """Returns the listener settings with the controller's listener added.
+
+        That listener uses the host and the security settings of the inter-broker listener.
+        """
         broker, protocol = self._broker, self.listener.security_protocol
         own = Endpoint(self._name, protocol, self.listener.host, controller.port)
         advertised = [each for each in broker.advertised or broker.listeners if each.listener_name != self._name]
@@ -117,8 +122,9 @@ _USUAL_MAP: Final = str(BROKER_KEYS[PROTOCOL_MAP].default_text)
 def _find_controller_listener(texts: Mapping[str, str]) -> str:
     """Returns the name of the listener that the settings open for the controller, or "" if there is none.
 
-    Files keep controller.listener.names from attempts with KRaft. It is ignored unless it names a listener that brokers
-    do not need."""
+    Old files may have a controller.listener.names left over from an attempt with KRaft. That setting is ignored unless
+    it names a listener that brokers do not need.
+    """
     name = texts.get(NAMES, "").partition(",")[0].strip().upper()
     opened = {entry.partition(":")[0].strip().upper() for entry in texts.get("listeners", "").split(",")} - {""}
     inter_broker = texts.get(INTER_BROKER) or texts.get("security.inter.broker.protocol") or "PLAINTEXT"
@@ -141,7 +147,7 @@ def _with_inter_broker_listener(broker: OldBroker) -> OldBroker:
 
 
 def _number(texts: Mapping[str, str], key: str, default: int) -> int | None:
-    """Returns None for -1."""
+    """Parses a node id setting, and returns None for -1. Raises ConfigError if it is invalid."""
     text = texts.get(key) or str(default)
     if not re.fullmatch(r"-1|[0-9]{1,10}", text) or int(text) > ID_MAX:
         raise ConfigError(f"{key} = {text}: must be a number from 0 to {ID_MAX}, or -1")
@@ -149,7 +155,10 @@ def _number(texts: Mapping[str, str], key: str, default: int) -> int | None:
 
 
 def _replicas(brokers: int, given: Mapping[str, str]) -> dict[str, str]:
-    """Returns the defaults for internal topics. They are 1 in some images and 3 in others, and both files must work."""
+    """Returns default replication settings for the internal topics, according to the number of brokers.
+
+    Some container images default to 1 and others to 3, and configurations written for either must work.
+    """
     count = str(min(brokers, 3))
     found = {"offsets.topic.replication.factor": count}
     for topic in ("transaction.state.log", "share.coordinator.state.topic"):

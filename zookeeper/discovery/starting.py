@@ -1,8 +1,8 @@
-"""Whether a starting node founds a cluster, joins one, waits or refuses, given its disk and ZooKeeper. Pure.
+"""Decides whether a starting node founds a cluster, joins one, waits or refuses to start, from its disk and ZooKeeper.
 
-A node without `broker.id` gets one above `reserved.broker.max.id`. After losing its disk it gets the same again, unless
-it advertises another address or its container's IP address. A node refuses to start if its id is in use, or if
-ZooKeeper holds Apache Kafka or another cluster.
+A node without `broker.id` gets one above `reserved.broker.max.id`. After losing its disk it gets the same id again,
+unless its advertised address has changed or is its container's IP address. A node refuses to start if its id is in use,
+or if ZooKeeper holds Apache Kafka or another cluster.
 """
 
 from __future__ import annotations
@@ -16,31 +16,44 @@ from zookeeper.discovery.roster import Member, Presence, Roster, View, lost_vote
 
 OWN_CHROOT: Final = "give this cluster a chroot of its own: zookeeper.connect=HOST:PORT/NAME"
 UNNAMED_DELAYS: Final = 6
-"""A node without an id may be a returning voter or an additional node, so it waits longer for the voters."""
+"""The number of founding delays to wait before replacing a cluster whose voters may have returned without their ids.
+
+A node without an id may be a returning voter or an additional node, so the wait is longer.
+"""
 
 
 class StartingNode(NamedTuple):
     presence: Presence
     member: Member
     known: Roster
-    """With data, the roster of its cluster as the disk remembers it. Else that of the cluster which it would found."""
+    """The roster that the node has stored on disk for its cluster.
+
+    If the disk is empty, this is the roster of the cluster that the node would found.
+    """
     first_id: int = 1001
-    """The lowest id to be given out."""
+    """The lowest node id that may be assigned automatically."""
     has_lasting_address: bool = True
-    """Whether the same `member.advertised` means the same broker. Containers swap their IP addresses."""
+    """Whether `member.advertised` identifies this broker across restarts.
+
+    A container's IP address does not, because containers swap addresses.
+    """
 
 
 class FoundCluster(NamedTuple):
-    """Write the roster, format the disk as the only voter, and start."""
+    """The decision to found a new cluster: write the roster, format the disk as the only voter, and start."""
 
     node_id: int
     roster: Roster
     delays: int = 1
-    """The decision must stay unchanged for this many founding delays, so that nodes with data have time to appear."""
+    """For how many founding delays the decision must stay unchanged before it is carried out, so that nodes with data
+    have time to appear.
+    """
 
 
 class JoinCluster(NamedTuple):
-    """Write the roster, format the disk without a vote if it is empty, and start."""
+    """The decision to join an existing cluster: write the roster, format the disk as a non-voter if it is empty, and
+    start.
+    """
 
     node_id: int
     roster: Roster
@@ -72,7 +85,9 @@ def decide(own: StartingNode, view: View) -> Decision:
 
 
 def with_assigned_id(own: StartingNode, view: View) -> Presence:
-    """Returns the presence with the id that the roster has given to this disk, or earlier to this address."""
+    """Returns the node's `Presence` with its assigned node id filled in: the id that the roster has for this disk, or
+    else for this advertised address.
+    """
     if own.presence.node_id is not None or view.roster is None:
         return own.presence
     members = view.roster.members.items()
@@ -108,7 +123,7 @@ def why_abandoned() -> str:
 
 
 def is_taken(view: View, cluster_id: str) -> bool:
-    """Returns whether a ZooKeeper without a roster shows another cluster."""
+    """Whether a ZooKeeper path without a roster is used by a cluster other than `cluster_id`."""
     return view.shown_id != cluster_id and (view.has_kafka or view.shown_id is not None)
 
 
@@ -138,7 +153,10 @@ def _check_duplicate_id(own: StartingNode, view: View) -> Wait | Refuse | None:
 
 
 def _rank(presence: Presence) -> tuple[bool, bool, str]:
-    """Of two processes with one id, the higher one keeps it."""
+    """Returns a sort key that decides between two processes with the same node id.
+
+    The process with the higher key keeps the id.
+    """
     return presence.is_running, presence.cluster_id is not None, presence.token
 
 
@@ -172,7 +190,7 @@ def _with_roster(own: StartingNode, view: View, roster: Roster) -> Decision:
 
 
 def _may_be_unnamed(voters: set[int], roster: Roster, everyone: list[Presence]) -> bool:
-    """Returns whether the waiting nodes without an id may be these voters with empty disks."""
+    """Whether the waiting nodes that have no id yet could be the missing `voters`, back with empty disks."""
     # A node that has just got its id does not show it yet, but the roster has its directory.
     by_directory = {member.directory: each for each, member in roster.members.items()}
     present = [by_directory.get(each.directory, each.node_id) for each in everyone]

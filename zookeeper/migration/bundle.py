@@ -1,8 +1,8 @@
-"""The command's output directory: node-ID.properties for each node, and one snapshot of the metadata for all.
+"""Writes the migration's output directory: node-ID.properties for each node, and one metadata snapshot for all nodes.
 
 The snapshot is in Raft's format. Each node puts it into its metadata log at its first start (takeover.py), and so all
 voters begin with the same committed records. Its epoch is above those of the old controllers; `--undo` leaves a higher
-one in ZooKeeper than the nodes had. So of two snapshots, or of a snapshot and a metadata log, the one with the higher
+epoch in ZooKeeper than the nodes had. So of two snapshots, or of a snapshot and a metadata log, the one with the higher
 epoch is the more recent.
 """
 
@@ -19,11 +19,13 @@ from raft.snapshots import MembershipAt, SnapshotWriter, file_name
 from storage.files import Files, make_dirs_durably
 
 STATIC_QUORUM: Final = MembershipAt(0, None)
-"""The voters are listed in the property files, which is kraft.version 0."""
+"""The membership stored in the migration's snapshot: kraft.version 0, whose voters are listed in the property files."""
 
 
 def snapshot_of(image: MetadataImage, controller_epoch: int) -> OffsetAndEpoch:
-    """Returns the image's position in the metadata log."""
+    """Returns the id of the migration's snapshot: the image's record count as the offset, and an epoch above the old
+    controller's.
+    """
     return OffsetAndEpoch(sum(1 for _ in image_records(image)), controller_epoch + 1)
 
 
@@ -39,7 +41,10 @@ def write_bundle(
     properties: Mapping[int, str],
     timestamp_ms: int,
 ) -> None:
-    """Writes all files, each atomically. Writing them again gives the same files."""
+    """Writes the metadata snapshot and the nodes' property files, each atomically.
+
+    A repeated call writes identical files.
+    """
     make_dirs_durably(files, directory)
     raw = SnapshotFileWriter(files, directory, snapshot_id)
     try:

@@ -43,7 +43,9 @@ from zookeeper.migration.znodes.cluster import BROKERS, CONTROLLER, CONTROLLER_E
 Echo = Callable[[str], None]
 
 NOT_MIGRATED: Final = "The cluster is in ZooKeeper already. Start the old brokers with their old files."
-"""For example after a rollback that was interrupted at its very end."""
+"""The message for a rollback that has nothing to do, for example because an earlier one was interrupted at its very
+end.
+"""
 
 RESPONSE_TIMEOUT_S: Final = 2.0
 AT_ONCE: Final = 32
@@ -59,13 +61,16 @@ class Departure(NamedTuple):
 
     since: str
     old_brokers: Sequence[str]
-    """The ids of old brokers that are running anyway."""
+    """The ids of old brokers that are running although the cluster has been migrated."""
     silent: Sequence[HostPort]
     responding: Sequence[HostPort]
-    """The addresses of the other brokers at which nodes now respond."""
+    """The former broker addresses at which new nodes now respond."""
 
     def describe(self, zookeeper: str) -> Iterator[str]:
-        """Yields the lines of the status, and of how to continue or roll back. `zookeeper` is its address."""
+        """Yields the lines that describe the migration's status, and how to continue or roll back.
+
+        `zookeeper` is ZooKeeper's address.
+        """
         command = "barnabas migrate zookeeper"
         undo = f"{command} {zookeeper} --undo"
         undo_all = f"{undo} --config node-*.properties broker-*.properties"
@@ -88,7 +93,10 @@ class Departure(NamedTuple):
 
 
 def departure(tree: Tree, brokers: Sequence[OldBroker]) -> Departure | None:
-    """Returns None for a cluster that is still in ZooKeeper. Otherwise it probes the brokers' addresses."""
+    """Returns the status of an already migrated cluster, after probing the brokers' addresses.
+
+    Returns None if the cluster is still in ZooKeeper.
+    """
     controller = tree.get(CONTROLLER)
     if controller is None or not is_claimed(tree):
         return None
@@ -131,7 +139,8 @@ def migrate(
     files: Files,
     echo: Echo,
 ) -> None:
-    """Migrates a stopped cluster out of ZooKeeper. Without a directory it only prints the plan.
+    """Migrates a stopped cluster out of ZooKeeper, and writes the nodes' files to `directory`. If that is None, it only
+    prints the plan.
 
     For an already migrated cluster it prints the status. An interrupted run may write the same files again.
 
@@ -183,8 +192,10 @@ def undo(
     *,
     dry_run: bool = False,
 ) -> None:
-    """Rolls a stopped cluster back to its old brokers. `configs` are the nodes' files, plus those of old brokers whose
-    passwords must be encrypted; `copies` are metadata logs from other hosts.
+    """Rolls a stopped cluster back to its old ZooKeeper-mode brokers.
+
+    `configs` are the nodes' property files, plus those of old brokers whose passwords must be encrypted. `copies` are
+    metadata logs copied from other hosts.
 
     Raises MigrationError or OSError.
     """
@@ -223,7 +234,7 @@ def give_up(address: str, login: Login, echo: Echo) -> None:
 
 
 def _split_configs(configs: Sequence[Path]) -> tuple[list[NodeConfig], list[OldBroker]]:
-    """Returns the configurations of nodes, and the old brokers whose files are among them."""
+    """Reads property files, and returns the configurations of new nodes and of old brokers as separate lists."""
     nodes, brokers = [], []
     for file in configs:
         try:
@@ -239,7 +250,9 @@ def _split_configs(configs: Sequence[Path]) -> tuple[list[NodeConfig], list[OldB
 
 
 def _metadata_logs(files: Files, nodes: Sequence[NodeConfig], copies: Sequence[str]) -> list[str]:
-    """Returns the controllers' metadata logs on this host, and the copies."""
+    """Returns the folders of the metadata logs to read: those of the controllers on this host, and those in
+    `copies`.
+    """
     found = []
     for node in nodes:
         directory = node.metadata_log_dir
@@ -251,7 +264,10 @@ def _metadata_logs(files: Files, nodes: Sequence[NodeConfig], copies: Sequence[s
 
 
 def _check_files(plan: Plan, brokers: Sequence[OldBroker], options: MigrationOptions, echo: Echo) -> None:
-    """Prints the warnings that the nodes will log for their files. Raises MigrationError if one could not start."""
+    """Validates the nodes' new property files, and prints the warnings that the nodes will log.
+
+    Raises MigrationError if a node could not start.
+    """
     if problem := problem_with_temporary_folder():
         raise MigrationError(problem)
     told: set[str] = set()
@@ -274,7 +290,10 @@ def _check_files(plan: Plan, brokers: Sequence[OldBroker], options: MigrationOpt
 
 
 def _claim(zookeeper: ZooKeeper, tree: Tree, content: bytes) -> None:
-    """Locks old brokers out from now on. Raises MigrationError if one started first."""
+    """Creates the persistent /controller znode that locks old brokers out.
+
+    Raises MigrationError if a broker has started in the meantime.
+    """
     if is_claimed(tree):
         return
     epoch = tree.get(CONTROLLER_EPOCH)

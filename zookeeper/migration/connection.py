@@ -43,14 +43,14 @@ RETRY_S: Final = 60.0
 
 SINGLE: Final = (CLUSTER_ID, CONTROLLER, CONTROLLER_EPOCH, MIGRATION, PRODUCER_IDS)
 WHOLE: Final = (BROKERS, "/config", "/kafka-acl", "/kafka-acl-extended", "/delegation_token", "/admin")
-"""Read recursively, except CHANGES."""
+"""The znodes whose whole subtrees are read, except for `CHANGES`."""
 CHANGES: Final = "/config/changes"
-"""Change notifications for running brokers."""
+"""The znode with change notifications for running brokers, which the migration does not need."""
 
 
 class ZooKeeper:
     def __init__(self, address: str, login: Login = Login()) -> None:  # noqa: B008
-        """Connects. `address` is HOST:PORT,HOST:PORT/CHROOT. Raises MigrationError."""
+        """Connects to ZooKeeper at `address` (HOST:PORT,HOST:PORT/CHROOT). Raises MigrationError if that fails."""
         self.address = address
         retry = KazooRetry(max_tries=-1, delay=0.1, max_delay=2, max_jitter=0.1, deadline=RETRY_S)
         self._client = new_client(address, login, SESSION_S, retry)
@@ -93,7 +93,7 @@ class ZooKeeper:
             return Tree(dict(self._get([*SINGLE, BROKERS, *brokers])))
 
     def _get(self, paths: Iterable[str]) -> Iterator[tuple[str, Znode]]:
-        """Yields the znodes that exist."""
+        """Reads the znodes at `paths`, and yields (path, znode) for each that exists."""
         for path, (data, stat) in ask(paths, self._client.get_async, self._client.retry):
             yield path, Znode(data or b"", stat.version, stat.ephemeralOwner or 0, stat.czxid, stat.mtime)
 
@@ -125,7 +125,11 @@ class ZooKeeper:
                         self._client.retry(self._apply_one, change)
 
     def _is_made(self, changes: Sequence[Change], known: Mapping[str, int]) -> bool:
-        """Applies the changes atomically. After a lost response they may have been applied."""
+        """Applies the changes in one transaction, if the znodes in `known` have the given versions, and returns whether
+        that succeeded.
+
+        After a lost response the result is False, although the changes may have been applied.
+        """
         try:
             results = begin_changes(self._client, changes, self._acl_for, known).get(timeout=RESPONSE_TIMEOUT_S)
         except LOST:

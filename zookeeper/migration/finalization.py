@@ -22,7 +22,10 @@ UPGRADE = 1
 
 
 def finalize(client: Client, echo: Callable[[str], None]) -> None:
-    """Raises ClientError, or MigrationError if there is nothing to finalize."""
+    """Makes a migration final, which ends the option to roll back, and raises the feature levels that were held back.
+
+    Raises ClientError, or MigrationError if there is nothing to finalize.
+    """
     settings = {entry.name: entry.value for entry in describe_configs(client, [ALL_BROKERS])[ALL_BROKERS]}
     levels = _finalized_features(client)
     wanted = {

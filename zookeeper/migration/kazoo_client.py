@@ -20,24 +20,30 @@ from kazoo.security import ACL, Id, Permissions, make_digest_acl_credential
 from credentials.zookeeper import NewSocket, ZooKeeperHandler
 
 AT_ONCE: Final = 1000
-"""The most requests in flight."""
+"""The maximum number of ZooKeeper requests in flight."""
 CHANGES_AT_ONCE: Final = 200
 BYTES_AT_ONCE: Final = 400_000
-"""In one transaction. ZooKeeper takes no more than a megabyte by default."""
+"""The maximum size of the changes in one transaction. By default, ZooKeeper accepts no more than a megabyte."""
 CONNECT_S: Final = 15.0
 RESPONSE_TIMEOUT_S: Final = 30.0
 ANY_VERSION: Final = -1
 INVALID_ACL: Final = "it refuses the ACL that a new znode inherits from its parent (InvalidACL)"
 
 LOST: Final = (ConnectionLoss, SessionExpiredError, OperationTimeoutError, KazooTimeoutError)
-"""A request or its response was lost with the connection or the session. The request may have been applied."""
+"""The kazoo errors which mean that a request or its response was lost with the connection or the session.
+
+The request may still have been applied.
+"""
 
 logger = logging.getLogger(__name__)
 logging.getLogger("kazoo").setLevel(logging.CRITICAL)
 
 
 class Login(NamedTuple):
-    """The client's credentials. `sasl` has the options of a SASL client, and `digest` is USER:PASSWORD."""
+    """The credentials for connecting to ZooKeeper.
+
+    `sasl` has the options of a SASL client, and `digest` is USER:PASSWORD.
+    """
 
     digest: str | None = None
     sasl: Mapping[str, str] | None = None
@@ -50,14 +56,17 @@ class Login(NamedTuple):
 class Change(NamedTuple):
     path: str
     data: bytes | None
-    """None removes the node, which has no children by then."""
+    """The znode's new data, or None to delete the znode, which must have no children by then."""
     version: int | None = None
-    """The version that is replaced or removed; None for a new node."""
+    """The znode version that the change expects to replace or delete; None to create a new znode."""
     is_ephemeral: bool = False
 
 
 def new_client(address: str, login: Login, session_s: float, retry: KazooRetry | None = None) -> KazooClient:
-    """Returns a client that is not started. `address` is HOST:PORT,HOST:PORT/CHROOT; `retry` is for requests."""
+    """Returns a kazoo client that has not been started.
+
+    `address` is HOST:PORT,HOST:PORT/CHROOT, and `retry` is the retry policy for requests.
+    """
     hosts, _, chroot = address.partition("/")
     return KazooClient(
         hosts="/".join(filter(None, [hosts, chroot.strip("/")])),
@@ -101,9 +110,10 @@ def inherit_acl(client: KazooClient, parent: Sequence[ACL]) -> list[ACL]:
 def ask(
     paths: Iterable[str], begin: Callable[[str], Any], retry: Callable[..., Any] | None = None
 ) -> Iterator[tuple[str, Any]]:
-    """Yields the result for each znode that exists. `begin` sends one request without waiting.
+    """Sends a pipelined request for each path, and yields (path, result) for each znode that exists.
 
-    LOST requests are retried through the client's `retry`. Without it the error is raised.
+    `begin` sends one request without waiting. A request that is lost with the connection is repeated through `retry`;
+    if that is None, the error is raised.
     """
 
     def ask_again(path: str) -> Any:
@@ -125,7 +135,7 @@ def ask(
 
 
 def portions(changes: Iterable[Change]) -> Iterator[list[Change]]:
-    """Splits the changes into transactions."""
+    """Splits znode changes into lists that each fit into one ZooKeeper transaction."""
     part: list[Change] = []
     size = 0
     for change in changes:

@@ -17,12 +17,15 @@ from zookeeper.migration.errors import MigrationError
 from zookeeper.migration.kazoo_client import Login
 
 CONTEXT: Final = "Client"
-"""Unless -Dzookeeper.sasl.clientconfig names another."""
+"""The name of the JAAS context that ZooKeeper's client uses, unless -Dzookeeper.sasl.clientconfig names another."""
 DIGEST: Final = "org.apache.zookeeper.server.auth.DigestLoginModule"
 
 
 def login_of(settings: Mapping[str, str], jaas: Path | None, digest: Path | None) -> Login:
-    """`settings` are those of a broker. Raises MigrationError."""
+    """Returns the ZooKeeper credentials from a broker's settings, its JAAS file and a digest file.
+
+    Raises MigrationError if they are unusable.
+    """
     try:
         return Login(
             digest=None if digest is None else _read_digest(digest),
@@ -55,7 +58,10 @@ def _sasl(file: Path) -> dict[str, str] | None:
 
 
 def with_password(user: str, password: str) -> dict[str, str]:
-    """Returns the options of a SASL client. Raises MigrationError."""
+    """Returns kazoo's SASL options for a login with a user name and password.
+
+    Raises MigrationError if the package pure-sasl is missing.
+    """
     try:
         import puresasl  # noqa: F401
     except ImportError:

@@ -40,7 +40,7 @@ class MetadataLog(NamedTuple):
 
 
 def find_log(files: ReadableFiles, path: str) -> str:
-    """Returns the folder of the metadata log, which `path` is or holds. Raises MigrationError."""
+    """Returns the metadata log's folder, given that folder or its parent. Raises MigrationError if there is none."""
     for each in (path, f"{path}/{DIRECTORY_NAME}"):
         if files.is_dir(each) and (each.endswith(DIRECTORY_NAME) or files.exists(f"{each}/{QUORUM_STATE}")):
             return each
@@ -48,7 +48,10 @@ def find_log(files: ReadableFiles, path: str) -> str:
 
 
 def longest_log(files: ReadableFiles, paths: Sequence[str], controllers: int) -> MetadataLog:
-    """Returns the log with all committed records. Raises MigrationError if the logs are not a majority."""
+    """Returns the most up-to-date of the controllers' metadata logs, which has all committed records.
+
+    Raises MigrationError if the logs are not from a majority of the controllers, or one is in use.
+    """
     found = {}
     for path in paths:
         holder = DiskLock.holder_of(f"{path.rpartition('/')[0]}/{LOCK}")

@@ -61,7 +61,10 @@ class OldCluster(NamedTuple):
 
 
 def read_cluster(tree: Tree, brokers: Sequence[OldBroker]) -> OldCluster:
-    """Raises MigrationError where the tree cannot be understood."""
+    """Converts the znodes of a ZooKeeper-mode cluster into KRaft metadata.
+
+    Raises MigrationError if a znode cannot be understood.
+    """
     cluster_id = read_cluster_id(tree)
     release = old_release(tree, brokers)
     by_id = {broker.id: broker for broker in brokers}
@@ -90,9 +93,10 @@ def read_cluster(tree: Tree, brokers: Sequence[OldBroker]) -> OldCluster:
 
 
 def old_release(tree: Tree, brokers: Sequence[OldBroker]) -> str:
-    """Returns the release of the inter-broker protocol in the files, or else infers it from the topics.
+    """Returns the oldest Kafka release that the old brokers may run, from their inter.broker.protocol.version or else
+    from whether topics have ids.
 
-    It may be older than the brokers, which is harmless.
+    The result may be older than the brokers' real release, which is harmless.
     """
     named = [broker.settings.get("inter.broker.protocol.version", "") for broker in brokers]
     releases = [".".join(text.split("-")[0].split(".")[:2]) for text in named if text]
@@ -144,7 +148,10 @@ def _registration(cluster_id: str, broker: OldBroker) -> BrokerRegistration:
 def _usable(
     configs: Mapping[ConfigResource, Mapping[str, str]], topics: Mapping[str, TopicImage]
 ) -> tuple[dict[ConfigResource, dict[str, str]], list[str]]:
-    """Returns the settings that still apply, and the topic keys that do not."""
+    """Filters dynamic settings for the new cluster.
+
+    Returns the settings that still apply, and the names of topic settings that no longer exist.
+    """
     usable: dict[ConfigResource, dict[str, str]] = {}
     ignored: set[str] = set()
     for resource, config in configs.items():

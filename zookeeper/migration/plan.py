@@ -1,4 +1,4 @@
-"""Plans a migration from the old cluster and its brokers' files, before anything is written. Pure."""
+"""Plans a migration from the old cluster's znodes and its brokers' property files. This module does no I/O."""
 
 from __future__ import annotations
 
@@ -26,20 +26,20 @@ from zookeeper.migration.znodes.cluster import read_controller_epoch
 from zookeeper.migration.znodes.topics import DELETED_TOPICS
 
 CONTROLLERS: Final = 3
-"""The fewest that survive one failure. More only slow the quorum down."""
+"""The default number of controllers: the fewest that survive one failure. More only slow the quorum down."""
 
 
 class MigrationOptions(NamedTuple):
-    """The user's options, in addition to the brokers' files."""
+    """The options of `barnabas migrate zookeeper`, apart from the brokers' property files."""
 
     controllers: Sequence[str] = ()
-    """ID or ID@HOST:PORT."""
+    """The brokers that become controllers, each as ID or ID@HOST:PORT."""
     protocol: str | None = None
     """The security protocol of the controllers' listener; None for the inter-broker protocol."""
     absent: frozenset[int] = frozenset()
-    """Brokers that are not migrated."""
+    """The ids of brokers that are gone for good, and are not migrated."""
     insecure_ignore: frozenset[str] = frozenset()
-    """Keys without which the nodes are to start."""
+    """The unsupported security or durability settings that the new nodes may ignore (`--insecure-ignore`)."""
 
 
 class Plan(NamedTuple):
@@ -52,7 +52,10 @@ class Plan(NamedTuple):
 
 
 def make_plan(tree: Tree, brokers: Sequence[OldBroker], options: MigrationOptions) -> Plan:
-    """Raises MigrationError where something is missing or contradicts itself."""
+    """Plans a migration from the old cluster's znodes and the brokers' files.
+
+    Raises MigrationError if information is missing or contradictory.
+    """
     _check_brokers(brokers)
     cluster = read_cluster(tree, brokers)
     _check_all_there(cluster, brokers, options.absent)
@@ -148,7 +151,7 @@ def _notes(tree: Tree, cluster: OldCluster, brokers: Sequence[OldBroker], option
 
 
 def describe(plan: Plan) -> Iterator[str]:
-    """Yields the plan in lines for the user."""
+    """Yields the lines that describe a migration plan to the user."""
     image = plan.cluster.image
     partitions = sum(len(topic.partitions) for topic in image.topics.by_id.values())
     settings = [each for each in image.configs.resources if each.type == ResourceType.TOPIC]

@@ -1,7 +1,7 @@
 """Converts each old broker's property file into a node's.
 
 The user's lines are kept, including comments. ZooKeeper's settings are commented out, and their replacements are
-appended. Pure, except `read_broker`.
+appended. Only `read_broker` and `broker_of` read files.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ _GONE: Final = frozenset(
         "reserved.broker.max.id",
     }
 )
-"""Keys of releases up to 3.9 that were removed, in addition to ZooKeeper's."""
+"""The broker settings of Kafka 3.9 and earlier that no longer exist, apart from the ZooKeeper settings."""
 _GONE_PREFIXES: Final = ("password.encoder.",)
 _RENAMED: Final[Mapping[str, Sequence[str]]] = {
     "delegation.token.master.key": ("delegation.token.secret.key",),
@@ -63,7 +63,7 @@ _RENAMED: Final[Mapping[str, Sequence[str]]] = {
     ),
 }
 _NAMES: Final = ("CONTROLLER", "QUORUM", "KRAFT")
-"""For the controllers' listener: the first that the user has not taken."""
+"""The candidate names for the controllers' listener. The first that the user has not already taken is used."""
 _HEADER: Final = "\n# Settings in place of ZooKeeper, by `barnabas migrate zookeeper`\n"
 
 
@@ -89,7 +89,7 @@ class OldBroker(NamedTuple):
 
 
 class Quorum(NamedTuple):
-    """The settings that all nodes share."""
+    """The controller quorum's settings, which are the same in every node's new property file."""
 
     cluster_id: str
     voters: Sequence[Voter]
@@ -102,7 +102,7 @@ class Quorum(NamedTuple):
 
 
 def read_broker(file: Path) -> OldBroker:
-    """Raises MigrationError if the file is not that of a ZooKeeper-mode broker."""
+    """Reads a ZooKeeper-mode broker's property file. Raises MigrationError if it is any other file."""
     try:
         settings = {entry.key: entry.value.strip() for entry in read_properties(file)}
         return broker_of(str(file), read_text(file), settings)
@@ -135,7 +135,7 @@ def _entries(text: str) -> list[str]:
 
 
 def _address(settings: Mapping[str, str], host: str, port: str) -> str:
-    """Returns the one listener that files had before there were several."""
+    """Returns a PLAINTEXT listener from the legacy host and port settings, which predate `listeners`."""
     return f"PLAINTEXT://{settings.get(host, '')}:{settings.get(port) or '9092'}"
 
 
@@ -196,7 +196,7 @@ def free_ports(brokers: Sequence[OldBroker], controllers: Mapping[int, str]) -> 
 
 
 def new_properties(broker: OldBroker, quorum: Quorum) -> str:
-    """Returns the text of the node's file."""
+    """Returns the text of the new node's property file, converted from the old broker's."""
     settings = broker.settings
     replaced = {
         **successors(settings),
@@ -213,7 +213,7 @@ def new_properties(broker: OldBroker, quorum: Quorum) -> str:
 
 
 def gone_keys(settings: Mapping[str, str]) -> set[str]:
-    """Returns the keys of an old broker that no node has."""
+    """Returns the names of an old broker's settings that a KRaft node does not have."""
     return {
         *zookeeper_keys(settings),
         *_GONE,
@@ -223,7 +223,7 @@ def gone_keys(settings: Mapping[str, str]) -> set[str]:
 
 
 def successors(settings: Mapping[str, str]) -> dict[str, str]:
-    """Returns the settings that have another name or value for a node."""
+    """Returns the replacements for those settings of an old broker that have another name or value on a KRaft node."""
     found = {new: settings[old] for old, names in _RENAMED.items() if old in settings for new in names}
     if settings.get(authorizer.CLASS):
         found[authorizer.CLASS] = authorizer.successor(settings[authorizer.CLASS])

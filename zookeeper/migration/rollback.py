@@ -51,17 +51,20 @@ ROOTS: Final = (
     TOKENS,
     DELETED_TOPICS,
 )
-"""Everything below these znodes is the cluster's metadata."""
+"""The znodes whose subtrees hold the cluster's metadata, and which a rollback rewrites."""
 
 
 class Rollback(NamedTuple):
     changes: list[Change]
     left_out: list[str]
-    """Znodes that brokers of that release do not support."""
+    """The paths of the znodes that are not written, because the old brokers' release does not support them."""
 
 
 def plan_rollback(tree: Tree, image: MetadataImage, last_epoch: int, secrets: Secrets) -> Rollback:
-    """`last_epoch` is the metadata quorum's last epoch. Raises MigrationError if the cluster cannot be rolled back."""
+    """Plans the znode changes that write the cluster's current metadata back to ZooKeeper.
+
+    `last_epoch` is the metadata quorum's last epoch. Raises MigrationError if the cluster cannot be rolled back.
+    """
     if COMPATIBLE_RELEASE not in image.configs.of(CLUSTER_DEFAULT):
         raise MigrationError(
             "the cluster does not go back: its migration was made final (--finalize), and its nodes may have "
@@ -136,7 +139,7 @@ def _writes(tree: Tree, wanted: dict[str, bytes]) -> Iterator[Change]:
 
 
 def _parents(path: str) -> list[str]:
-    """Returns the ancestors, from the root down."""
+    """Returns the paths of a znode's ancestors, from the top down."""
     parts = path.split("/")
     return ["/".join(parts[:end]) for end in range(2, len(parts))]
 

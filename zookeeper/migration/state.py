@@ -1,8 +1,8 @@
 """Checks whether a cluster's state in ZooKeeper allows a migration or a rollback.
 
-After a migration, /controller is a persistent znode of ours. An old broker that is started by mistake finds a
-controller and waits for it, instead of leading with stale metadata. Kafka's own migration locks its brokers out in the
-same way.
+After a migration, /controller is a persistent znode that Barnabas has written. An old broker that is started by mistake
+finds a controller and waits for it, instead of leading with stale metadata. Kafka's own migration locks its brokers out
+in the same way.
 """
 
 from __future__ import annotations
@@ -18,9 +18,12 @@ from zookeeper.migration.znodes.cluster import BROKERS, CONTROLLER, MIGRATION
 from zookeeper.migration.znodes.content import integer, read_object, write_object
 
 OWNER: Final = "barnabas"
-"""The field in /controller that marks it as ours."""
+"""The JSON field that marks the /controller znode as written by a Barnabas migration."""
 NO_BROKER: Final = 2**31 - 1
-"""The controller id in that znode. No broker may have it, or that broker would consider itself the controller."""
+"""The controller id that a migration writes to /controller.
+
+No broker may have this id, or that broker would consider itself the controller.
+"""
 
 
 def claim(snapshot: str, voters: Iterable[Voter] = ()) -> bytes:

@@ -31,11 +31,11 @@ class Tree:
         return self.nodes.get(path)
 
     def children(self, path: str) -> list[str]:
-        """Returns the names of a node's children, sorted. There are none below a node that is missing."""
+        """Returns the sorted names of a znode's children; an empty list if the znode is missing."""
         return self._children.get(path, [])
 
     def below(self, path: str) -> Iterator[tuple[str, Znode]]:
-        """Yields all nodes below one, each after its parent."""
+        """Yields (path, znode) for all descendants of a znode, each after its parent."""
         for name in self.children(path):
             child = f"{path}/{name}"
             yield child, self.nodes[child]

@@ -1,4 +1,4 @@
-"""Parses and builds the znodes of Apache Kafka 2.1 to 3.9, one file per subject.
+"""Parses and builds the znodes of Apache Kafka 2.1 to 3.9, with one module for each subject. Start with `topics.py`.
 
-Pure. A rewritten znode keeps its unknown fields. Counterpart: kafka.zk.ZkData.
+Nothing here does I/O. A rewritten znode keeps its unknown fields. Counterpart: kafka.zk.ZkData.
 """

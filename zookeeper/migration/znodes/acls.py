@@ -1,5 +1,5 @@
-"""ACLs: {"version":1,"acls":[{"principal":"User:alice","permissionType":"Allow","operation":"Read","host":"*"}]} in a
-node for each resource.
+"""Reads and writes ACL znodes. There is one for each resource, with content such as
+{"version":1,"acls":[{"principal":"User:alice","permissionType":"Allow","operation":"Read","host":"*"}]}.
 
     /kafka-acl/Topic/NAME                        for the resource of that name, or for all, whose name is *
     /kafka-acl-extended/prefixed/Topic/NAME      for all whose names begin so
@@ -26,13 +26,16 @@ E = TypeVar("E", bound=IntEnum)
 
 
 def _words(values: Iterable[E]) -> dict[str, E]:
-    """Returns the values by their names in ZooKeeper: DESCRIBE_CONFIGS is DescribeConfigs there."""
+    """Returns enum values by the names that ZooKeeper uses: DESCRIBE_CONFIGS is DescribeConfigs there."""
     return {value.name.title().replace("_", ""): value for value in values}
 
 
 RESOURCE_TYPES: Final = _words(ResourceType)
 KINDS: Final = [f"{root}/{name}" for root in ROOTS.values() for name in RESOURCE_TYPES]
-"""The parents of the resources' znodes. Brokers create them for the resource types that they know."""
+"""The parent znodes of the ACL znodes, one for each pattern type and resource type.
+
+Brokers create them for the resource types that they know.
+"""
 _OPERATIONS: Final = _words(Operation)
 _PERMISSIONS: Final = _words(Permission)
 

@@ -47,13 +47,13 @@ def read_controller_epoch(tree: Tree) -> int:
 
 
 def read_next_producer_id(tree: Tree) -> int:
-    """Returns the first id of the next block; NO_PRODUCER_ID if none was ever given."""
+    """Returns the first producer id of the next block, or NO_PRODUCER_ID if no block was ever allocated."""
     content = read_object(tree, PRODUCER_IDS)
     return integer(PRODUCER_IDS, content, "block_end") + 1 if content else NO_PRODUCER_ID
 
 
 def producer_id_node(next_producer_id: int) -> bytes:
-    """Returns the block before the next one. Old brokers take those that follow it."""
+    """Returns the data for /latest_producer_id_block that makes old brokers allocate ids from `next_producer_id` on."""
     start = max(next_producer_id - PRODUCER_IDS_AT_ONCE, 0)
     end = next_producer_id - 1
     return write_object({"version": 1, "broker": 0, "block_start": str(start), "block_end": str(end)})

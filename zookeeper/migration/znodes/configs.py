@@ -3,7 +3,7 @@ and /config/brokers/ID.
 
 Passwords of brokers are encrypted there with the broker's `password.encoder.secret`. Counterpart: ConfigEntityZNode.
 
-Passwords as brokers with ZooKeeper keep them there, encrypted with `password.encoder.secret`:
+An encrypted password has this form:
 
     keyFactoryAlgorithm:PBKDF2WithHmacSHA512,encryptedPassword:BASE64,cipherAlgorithm:AES/CBC/PKCS5Padding,
     keyLength:128,salt:BASE64,initializationVector:BASE64,iterations:4096,passwordLength:8
@@ -32,7 +32,7 @@ BROKER_CONFIGS: Final = "/config/brokers"
 
 Config = Mapping[str, str]
 Secrets = Mapping[str, str]
-"""The `password.encoder.secret` of brokers, by id."""
+"""Each broker's `password.encoder.secret`, by broker id."""
 
 _CIPHER: Final = re.compile(r"AES/(CBC/PKCS5Padding|GCM/NoPadding)")
 _FACTORY: Final = re.compile(r"PBKDF2WithHmacSHA(1|224|256|384|512)")
@@ -53,8 +53,10 @@ def write_config(config: Mapping[str, str]) -> bytes:
 
 
 def read_configs(tree: Tree, brokers: Collection[int], secrets: Secrets) -> dict[ConfigResource, dict[str, str]]:
-    """Returns the settings of topics, of these brokers, and the broker defaults. Raises MigrationError for an
-    unreadable password."""
+    """Returns the dynamic settings of all topics, of the given brokers, and of the broker defaults.
+
+    Raises MigrationError if a password cannot be decrypted.
+    """
     found = {}
     for name in tree.children(TOPIC_CONFIGS):
         found[ConfigResource(ResourceType.TOPIC, name)] = read_config(tree, f"{TOPIC_CONFIGS}/{name}")
@@ -100,8 +102,11 @@ def config_nodes(
     secrets: Secrets,
     own_keys: Collection[str],
 ) -> Iterator[tuple[str, bytes]]:
-    """Yields the znodes of the current settings, and one for each of `topics`. Settings of other brokers, and settings
-    that only old brokers know, are kept. `own_keys` are hidden from old brokers."""
+    """Yields the config znodes for a rollback, as (path, data): one for each of `topics`, and those of the brokers.
+
+    Settings of brokers outside `brokers`, and settings that only old brokers know, are preserved. The settings named in
+    `own_keys` are omitted.
+    """
     now = {_path_of(resource): config for resource, config in resources.items() if resource.type in _ROOTS}
     paths = {f"{BROKER_CONFIGS}/{name}" for name in tree.children(BROKER_CONFIGS)}
     paths |= {path for path in now if path.startswith(BROKER_CONFIGS)}
@@ -145,7 +150,7 @@ def _encrypt_setting(path: str, key: str, value: str, there: str | None, secret:
 
 
 class PasswordError(Exception):
-    """The text is no encrypted password, or was encrypted with another secret."""
+    """Raised when a text is not an encrypted password, or was encrypted with another secret."""
 
 
 def decrypt(text: str, secret: str) -> str:

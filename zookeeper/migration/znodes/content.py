@@ -1,4 +1,4 @@
-"""The JSON in znodes."""
+"""Helpers that read and write the JSON in znodes, and encode names in their paths."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ DEFAULT: Final = "<default>"
 
 
 def read_object(tree: Tree, path: str) -> dict[str, Any]:
-    """Returns the object in a node. Raises MigrationError for anything else; a node without data has an empty one."""
+    """Returns the JSON object in a znode, or an empty dict if the znode is missing or empty.
+
+    Raises MigrationError for any other content.
+    """
     node = tree.get(path)
     if node is None or not node.data.strip():
         return {}
@@ -38,7 +41,10 @@ def unreadable(path: str, why: str) -> MigrationError:
 
 
 def integer(path: str, content: Mapping[str, Any], name: str, default: int | None = None) -> int:
-    """Returns an integer, which older brokers sometimes wrote as a string."""
+    """Returns an integer field of a znode's JSON.
+
+    Older brokers sometimes wrote it as a string, which is accepted too.
+    """
     value = content.get(name, default)
     if isinstance(value, str) and re.fullmatch(r"-?[0-9]{1,19}", value, re.ASCII):
         value = int(value)
@@ -61,9 +67,11 @@ def integers(path: str, value: object) -> tuple[int, ...]:
 
 
 def from_path(name: str) -> str | None:
-    """Returns the name of a user, client or address as it is; None for the default of all.
+    """Decodes a user name, client id or IP address from a znode path, where it is URL-encoded. Returns None for
+    `<default>`.
 
-    In paths such names are encoded as in URLs. Counterpart: Sanitizer."""
+    Counterpart: Sanitizer.
+    """
     return None if name == DEFAULT else unquote_plus(name)
 
 

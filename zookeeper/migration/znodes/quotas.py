@@ -1,10 +1,10 @@
-"""Quotas of users, clients and addresses, in the nodes that they share with the users' SCRAM credentials.
+"""Reads the quotas of users, clients and IP addresses. A user's znode also holds the user's SCRAM credentials.
 
     /config/users/alice                  {"version":1,"config":{"producer_byte_rate":"1000","SCRAM-SHA-256":"..."}}
     /config/users/alice/clients/app
     /config/clients/app, /config/ips/127.0.0.1
 
-<default> stands for all that have nothing of their own; other names are encoded as in URLs. Counterpart:
+<default> applies to every entity without a quota of its own; other names are URL-encoded. Counterpart:
 ClientQuotaEntity, ConfigEntityTypeZNode.
 """
 
@@ -22,7 +22,7 @@ USERS: Final = "/config/users"
 CLIENTS: Final = "/config/clients"
 ADDRESSES: Final = "/config/ips"
 _OF_USER: Final = "/clients"
-"""Below a user: the clients that have quotas together with it."""
+"""The child of a user's znode under which the quotas for (user, client id) pairs are stored."""
 
 QUOTAS: Final = frozenset(
     {
@@ -64,7 +64,7 @@ def _number(path: str, name: str, value: str) -> float:
 
 
 def is_quota(text: str, value: float) -> bool:
-    """Whether a text stands for the number, however it is written."""
+    """Whether `text` is a number equal to `value`, however it is written."""
     try:
         return float(text) == value
     except ValueError:
@@ -80,5 +80,8 @@ def path_of(entity: QuotaEntity) -> str:
 
 
 def quota_texts(quotas: Mapping[str, float]) -> dict[str, str]:
-    """Returns quotas as texts. Old brokers read rates of bytes as whole numbers."""
+    """Formats quota values as strings.
+
+    Whole numbers have no decimal point, because old brokers parse byte rates as integers.
+    """
     return {name: str(int(value)) if value == int(value) else repr(value) for name, value in quotas.items()}

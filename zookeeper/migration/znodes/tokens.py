@@ -1,4 +1,4 @@
-"""Delegation tokens: a node for each in /delegation_token/tokens, with principals encoded as in URLs.
+"""Reads and writes delegation tokens. Each has a znode in /delegation_token/tokens, with URL-encoded principals.
 
     {"version":1,"tokenId":"...","owner":"User%3Aalice","renewers":["User%3Abob"],
      "issueTimestamp":1,"maxTimestamp":2,"expiryTimestamp":2}

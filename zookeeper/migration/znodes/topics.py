@@ -1,4 +1,4 @@
-"""Topics and their partitions.
+"""Reads and writes the znodes of topics and their partitions.
 
     /brokers/topics/NAME                        {"version":3,"topic_id":"...","partitions":{"0":[1,2]},
                                                  "adding_replicas":{"0":[2]},"removing_replicas":{}}
@@ -6,8 +6,8 @@
     /admin/delete_topics/NAME                   the topic is being deleted
     /admin/reassign_partitions                  where partitions are to go, before Kafka 2.4
 
-Topics have ids from 2.8 on; version 1 knows no replicas that come and go. A partition's epoch is the version of its
-state node. Counterpart: TopicZNode, TopicPartitionStateZNode, ReassignPartitionsZNode.
+Topics have ids from 2.8 on; version 1 of a topic's znode has no adding or removing replicas. A partition's epoch is the
+version of its state znode. Counterpart: TopicZNode, TopicPartitionStateZNode, ReassignPartitionsZNode.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ REASSIGNMENTS: Final = "/admin/reassign_partitions"
 FIRST_VERSION_WITH_REASSIGNMENTS: Final = 2
 
 Replicas = Mapping[int, tuple[int, ...]]
-"""By partition."""
+"""Lists of replica ids, by partition number."""
 
 
 class Assignment(NamedTuple):
@@ -159,7 +159,9 @@ def _registration(
 
 
 def topic_nodes(tree: Tree, topics: Sequence[TopicImage], controller_epoch: int) -> Iterator[tuple[str, bytes]]:
-    """Yields all nodes of the topics, as brokers of the version that wrote the tree read them."""
+    """Yields all znodes of the topics as (path, data), in the format version that the existing topic znodes use, so
+    that the old brokers can read them.
+    """
     version = max((read_object(tree, topic_path(name)).get("version", 1) for name in tree.children(TOPICS)), default=3)
     knows_reassignments = version >= FIRST_VERSION_WITH_REASSIGNMENTS
     wanted = []
@@ -188,7 +190,10 @@ def topic_nodes(tree: Tree, topics: Sequence[TopicImage], controller_epoch: int)
 
 
 def _state(partition: PartitionRegistration, controller_epoch: int) -> bytes:
-    """There is no leader: the first controller elects an in-sync replica, in an epoch that no log has."""
+    """Returns the data of a partition's state znode for a rollback.
+
+    It names no leader, so the first controller elects an in-sync replica, in a leader epoch that no log has yet.
+    """
     content = {
         "controller_epoch": controller_epoch,
         "leader": NO_LEADER,
