@@ -1,5 +1,7 @@
-"""The call of the private API with which `barnabas cluster keep-replica` makes a follower copy its log again, and
-the leader save the records that tiered storage lacks.
+"""The private API call behind `barnabas cluster keep-replica`, which resolves replicas with different records.
+
+The call makes a follower copy its log again from the chosen leader, and makes the leader save the records that tiered
+storage lacks.
 
 The command repeats the call to learn the progress. A copy belongs to one leader epoch, so an old or repeated call never
 copies from a leader that the operator has not chosen.
@@ -14,22 +16,25 @@ import msgspec
 from protocol.ids import Uuid
 
 OffsetRange = tuple[int, int]
-"""The first and the last offset."""
+"""An inclusive range of offsets: (first, last)."""
 
 
 class RecopyLog(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     topic_id: Uuid
     partition: int
     offset: int
-    """An offset that the leader has, unless its retention has removed it."""
+    """An offset that the leader's log contains, unless retention has removed it."""
     leader_id: int
     leader_epoch: int
     starts: bool = False
-    """Whether to start a copy, unless one of this epoch runs or is done."""
+    """Whether to start the copy, unless a copy for this leader epoch is already running or done."""
     is_chosen: bool = False
-    """Tells any broker that this leader's records are kept. With `starts`, the leader compares its tiered copies."""
+    """Whether the operator has chosen to keep this leader's records; any broker may be told so.
+
+    Together with `starts`, it makes the leader compare its segments in tiered storage with its log.
+    """
     discards: bool = False
-    """The operator's `--discard`. Brokers read it through the two properties below."""
+    """Whether the operator gave `--discard`. Brokers read this only through the two `lets_...` properties."""
 
     @property
     def lets_reassignment_delete_log(self) -> bool:
@@ -52,19 +57,21 @@ class RecopyState(StrEnum):
 class RecopyReply(msgspec.Struct, frozen=True, kw_only=True):
     state: str = RecopyState.IDLE
     problem: str | None = None
-    """Why the copy has failed, or why none can start at the moment."""
+    """Why the copy has failed, or why it cannot start at the moment."""
     log_dir: str = ""
     size_bytes: int = 0
     usable_bytes: int | None = None
-    """The space for copies in that directory; None if it is unknown."""
+    """The space in `log_dir` that a copy may use; None if it is unknown."""
     copied_bytes: int = 0
     stray_path: str | None = None
-    """A follower's old log, or the records that a leader has saved, once the copy is done."""
+    """The path of a follower's old log, or of the records that a leader has saved. It is set once the copy is done."""
     is_tiered: bool = False
     has_backup: bool = False
     stores_choices: bool = False
-    """False from release 0.6, which ignores `is_chosen` and `discards`."""
+    """Whether the broker supports `is_chosen` and `discards`. Release 0.6 ignores both, and leaves this False."""
     wrong_offsets: tuple[OffsetRange, ...] = ()
-    """Where tiered storage has other records than the leader."""
+    """The offset ranges in which tiered storage has different records than the leader."""
     unchecked_offsets: tuple[OffsetRange, ...] = ()
-    """Where it may have, because one of the two could not be read."""
+    """The offset ranges that could not be compared, because either tiered storage or the leader's log was
+    unreadable.
+    """
