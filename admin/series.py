@@ -7,12 +7,20 @@ from __future__ import annotations
 
 import math
 from array import array
-from collections.abc import Callable, Mapping
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cached_property
 from statistics import median_high
-from typing import NamedTuple, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
+
+from msgspec.structs import replace
 
 from protocol.extensions.series_call import MINUTES, NodeValues, ReadSeries, SeriesPoint, SeriesReply, TopicValues
+
+REGISTRATION_MS_MAX: Final = 30_000
+"""The usual limit of the time between a new broker's registration and its start."""
+DURATION_S_MIN: Final = 0.1
+"""A first point that is shorter would give a rate without meaning."""
 
 
 class Value(NamedTuple):
@@ -30,6 +38,8 @@ class _Step(NamedTuple):
     missing_brokers: tuple[int, ...]
     lost_brokers: tuple[int, ...] = ()
     """Those of them whose history is lost or unreachable. The others were down, and coordinated no group."""
+    down_brokers: tuple[int, ...] = ()
+    """The brokers that are known to have been down or fenced for some of the time."""
 
 
 class _Lags(NamedTuple):
@@ -38,8 +48,11 @@ class _Lags(NamedTuple):
 
 
 class ClusterSeries:
-    def __init__(self, call: ReadSeries, replies: Mapping[int, SeriesReply]) -> None:
-        """Needs at least one reply. The brokers' clocks say where the series end."""
+    def __init__(
+        self, call: ReadSeries, replies: Mapping[int, SeriesReply], window_ms: tuple[int, int] | None = None
+    ) -> None:
+        """Needs at least one reply. The brokers' clocks say where the series end. With a window, the series have only
+        the points that overlap it."""
         self._is_total = call.name is None
         self._is_by_minute = call.resolution == MINUTES
         self.step_ms = max(each.step_ms for each in replies.values())
@@ -55,15 +68,58 @@ class ClusterSeries:
             for point in reply.points:
                 if point.number in points:
                     points[point.number][broker] = point
-        self._steps: list[_Step] = []
+        recorded_samples = max(each.recorded_samples for each in self.replies.values())
+        self.first_start_ms = None if recorded_samples > call.count * call.resolution else self._find_first_start()
+        """The start with which the history begins. None if the history is older than the call's points."""
+        self._steps = list(self._make_steps(points.values()))
+        if window_ms is not None:
+            first = bisect_right(self.times_ms, window_ms[0] - self.step_ms)
+            kept = slice(first, bisect_left(self.times_ms, window_ms[1]))
+            self.times_ms, self._steps = self.times_ms[kept], self._steps[kept]
+
+    def _find_first_start(self) -> int | None:
+        replies = self.replies.values()
+        start_ms = min((at_ms for each in replies for at_ms in each.starts_ms), default=None)
+        first_point_ms = min((each.points[0].number * self.step_ms for each in replies if each.points), default=None)
+        # A broker remembers only a limited number of starts.
+        return (
+            start_ms if start_ms is None or first_point_ms is None or start_ms < first_point_ms + self.step_ms else None
+        )
+
+    def _make_steps(self, all_points: Iterable[dict[int, SeriesPoint]]) -> Iterator[_Step]:
         lost: tuple[int, ...] = ()
-        for at_ms, of_step in zip(self.times_ms, points.values(), strict=True):
-            missing = _find_missing(of_step)
+        members: set[int] = set()
+        for at_ms, points in zip(self.times_ms, all_points, strict=True):
+            registered = set(points).union(*(each.brokers for each in points.values()))
+            # Without earlier points, only the beginning of the history tells a new broker from one with a new disk.
+            may_be_new = registered - members if members or self.first_start_ms is not None else set()
+            joining = {each for each in may_be_new if self._is_joining(each, at_ms, has_point=each in points)}
+            members |= registered - (joining - points.keys())
+            for broker in joining & points.keys():
+                before_s = max(0, (self.first_start_ms or 0) - at_ms) / 1000
+                duration_s = max(points[broker].duration_s - before_s, DURATION_S_MIN)
+                points[broker] = replace(points[broker], is_complete=True, duration_s=duration_s)
+            missing = tuple(
+                sorted(each for each in registered - joining if each not in points or not points[each].is_complete)
+            )
             # A new broker's first point is incomplete too, so that point is lost only if the one before is.
             lost = tuple(
                 each for each in missing if self._is_lost(each, at_ms if each in lost else at_ms + self.step_ms)
             )
-            self._steps.append(_Step(of_step, missing, lost))
+            # A point is also incomplete if the clock has stepped back, and it has counted for too long.
+            absent = {each for each in missing if each not in points or points[each].duration_s * 1000 <= self.step_ms}
+            fenced = {broker for each in points.values() for broker in each.fenced_brokers}
+            yield _Step(points, missing, lost, tuple(sorted((absent.difference(lost) | fenced) - joining)))
+
+    def _is_joining(self, broker: int, at_ms: int, *, has_point: bool) -> bool:
+        """Whether a broker has its first start, and no other, in this point. It registers a moment before it starts to
+        record, so without a point the start may be a little later."""
+        if (reply := self.replies.get(broker)) is None or not reply.starts_ms:
+            return False
+        first_ms, *later = reply.starts_ms
+        end_ms = at_ms + self.step_ms + (0 if has_point else REGISTRATION_MS_MAX)
+        is_first = first_ms == reply.intact_since_ms or reply.is_loading
+        return is_first and at_ms <= first_ms < end_ms and not (has_point and later and later[0] < end_ms)
 
     def _is_lost(self, broker: int, at_ms: int) -> bool:
         return broker not in self.replies or at_ms <= self.replies[broker].intact_since_ms
@@ -71,10 +127,17 @@ class ClusterSeries:
     def list_starts(self) -> list[tuple[int, int]]:
         """Returns times and brokers."""
         starts = [(at_ms, broker) for broker, reply in self.replies.items() for at_ms in reply.starts_ms]
-        return sorted(each for each in starts if self.times_ms.start <= each[0] < self.times_ms.stop + self.step_ms)
+        return sorted(each for each in starts if self.times_ms.start <= each[0] < self.times_ms.stop)
 
     def list_missing_brokers(self) -> list[tuple[int, ...]]:
         return [each.missing_brokers for each in self._steps]
+
+    def list_down_brokers(self) -> list[tuple[int, ...]]:
+        return [each.down_brokers for each in self._steps]
+
+    def list_recorded(self) -> list[bool]:
+        """Returns for each point whether any broker has recorded it."""
+        return [bool(each.points) for each in self._steps]
 
     # Topics.
 
@@ -84,7 +147,7 @@ class ClusterSeries:
 
     def sum_sizes(self) -> Series:
         series = []
-        for points, missing, _ in self._steps:
+        for points, missing, *_ in self._steps:
             measured = {broker: each for broker, each in points.items() if each.has_sizes}
             step = _Step(measured, tuple(sorted({*missing, *points} - measured.keys())))
             series.append(self._sum_topics(step, lambda _, values: values.size_bytes))
@@ -104,7 +167,7 @@ class ClusterSeries:
     def find_peak_lags(self) -> Mapping[str, Value]:
         """A peak is partial if the group's lag was a lower bound at some time, or a lost history may have had it."""
         peaks = self._lags.peaks
-        partial: set[str] = set()
+        partial = {name for each in self.replies.values() for name in each.partly_withheld_groups}
         for step in self._steps:
             partial |= self._find_lower_bounds(step)
             if not self._is_by_minute and step.lost_brokers:
@@ -186,11 +249,6 @@ class ClusterSeries:
     def find_registered_brokers(self) -> set[int]:
         """Returns those of the newest points, whether or not they run."""
         return {broker for each in self.replies.values() if each.points for broker in each.points[-1].brokers}
-
-
-def _find_missing(points: Mapping[int, SeriesPoint]) -> tuple[int, ...]:
-    expected = set(points).union(*(each.brokers for each in points.values()))
-    return tuple(sorted(each for each in expected if each not in points or not points[each].is_complete))
 
 
 def _make_value(number: float, is_partial: bool, missing_brokers: tuple[int, ...] = ()) -> Value | None:

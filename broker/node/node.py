@@ -38,6 +38,7 @@ from broker.environment.periodic import PeriodicJobs
 from broker.metadata.dynamic_config import DynamicConfig
 from broker.metadata.elections import ElectionCounts
 from broker.metadata.history_choice import HistoryChoice, read_choice
+from broker.metadata.out_of_sync import OutOfSyncReplicas
 from broker.metadata.registrations import Endpoint as RegisteredEndpoint
 from broker.metadata.unsupported import UnsupportedMetadataError, UnsupportedMetadataPublisher, level_refusals
 from broker.network.server.listeners import Server
@@ -133,6 +134,7 @@ class Node:
         self.is_wired = False
         """Whether all parts are made. They may not have started yet."""
         self.election_counts = ElectionCounts(config.node_id)
+        self._out_of_sync = OutOfSyncReplicas(config.node_id)
         self.loop_monitor = LoopMonitor(environment.clock, thread_cpu_s)
         self.page = None if new_page is None else new_page(self)
         self.cluster_file = ClusterFileState(environment.clock)
@@ -527,7 +529,9 @@ class Node:
     def _start_series(self) -> None:
         if self._config.barnabas_series_interval_ms > 0:
             spaces = self._logs.spaces
-            recorder = start_series(self.broker, self._plain_environment, spaces, self._is_in_contact)
+            recorder = start_series(
+                self.broker, self._plain_environment, spaces, self._out_of_sync, self._is_in_contact
+            )
             self._down.callback(recorder.stop)
 
     def _is_in_contact(self) -> bool:
@@ -569,7 +573,7 @@ class Node:
             quorum.loader.install(RevocationPublisher([each for each in servers if each is not None]))
         if config.is_broker:
             self.broker.install_publishers()
-        quorum.loader.install(self.election_counts)
+        quorum.loader.install(self.election_counts, self._out_of_sync)
         quorum.install_last_publishers()
 
     async def _load_logs(self) -> None:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Mapping
 from typing import Final
 
 from broker.environment.environment import Environment, process_cpu_s, resident_bytes
+from broker.metadata.out_of_sync import OutOfSyncReplicas
 from broker.node.broker_role import BrokerRole
 from broker.series.history import SeriesHistory
 from broker.series.persister import SeriesPersister
@@ -27,7 +28,11 @@ _NEGOTIATIONS: Final = (API_VERSIONS, SASL_HANDSHAKE)
 
 
 def start_series(
-    broker: BrokerRole, environment: Environment, spaces: Mapping[str, DiskSpace], is_ready: Callable[[], bool]
+    broker: BrokerRole,
+    environment: Environment,
+    spaces: Mapping[str, DiskSpace],
+    out_of_sync: OutOfSyncReplicas,
+    is_ready: Callable[[], bool],
 ) -> SeriesRecorder:
     """The files of `environment` must neither use the disk's reserve nor count as evidence of a slow disk."""
     services = broker.services
@@ -38,7 +43,7 @@ def start_series(
         broker.replicas,
         broker.lag,
         lambda: services.metadata.image,
-        lambda: _read_node(broker, spaces.values()),
+        lambda: _read_node(broker, spaces.values(), out_of_sync),
         is_ready,
     )
     persister = None
@@ -49,7 +54,7 @@ def start_series(
     return SeriesRecorder(history, sampler, persister, environment.clock)
 
 
-def _read_node(broker: BrokerRole, spaces: Collection[DiskSpace]) -> NodeValues:
+def _read_node(broker: BrokerRole, spaces: Collection[DiskSpace], out_of_sync: OutOfSyncReplicas) -> NodeValues:
     errors = [served.stats.errors for key, served in broker.dispatcher.served.items() if key not in _NEGOTIATIONS]
     return NodeValues(
         cpu_s=process_cpu_s(),
@@ -57,5 +62,5 @@ def _read_node(broker: BrokerRole, spaces: Collection[DiskSpace]) -> NodeValues:
         memory_bytes=resident_bytes() or None,
         free_disk_bytes=min((each.free_bytes for each in spaces if each.free_bytes is not None), default=None),
         connections=len(list(broker.server.connections)),
-        replicas_out_of_sync=None,
+        replicas_out_of_sync=out_of_sync.take_peak(),
     )

@@ -72,6 +72,8 @@ class Frame(msgspec.Struct, frozen=True, kw_only=True, array_like=True, gc=False
     lacks_groups: bool
     """Whether groups have moved to or from this broker, or were not sampled."""
     node: NodeValues
+    fenced_brokers: tuple[int, ...] = ()
+    """Those of `brokers` that were fenced at a sample. The frames of 0.7.0 end before this field."""
 
 
 class TableRules(NamedTuple):
@@ -104,6 +106,7 @@ def merge_frames(earlier: Frame, later: Frame) -> Frame:
         later,
         counted_s=earlier.counted_s + later.counted_s,
         brokers=tuple(sorted({*earlier.brokers, *later.brokers})),
+        fenced_brokers=tuple(sorted({*earlier.fenced_brokers, *later.fenced_brokers})),
         topics=_merge_tables(earlier.topics, later.topics, TOPIC_RULES),
         groups=_merge_tables(earlier.groups, later.groups, GROUP_RULES),
         lacks_groups=earlier.lacks_groups or later.lacks_groups,

@@ -33,13 +33,25 @@ class Catalog(msgspec.Struct, frozen=True, array_like=True, tag=2):
     starts_ms: tuple[int, ...] = ()
     intact_since_ms: int = 0
     """The last start that found no file, or a damaged one."""
+    former_topics: Mapping[str, Mapping[str, int]] = {}
+    """The topics in `groups` that each group no longer reads, with the last minute whose lag may include them. The
+    catalogs of 0.7.0 end before this field."""
 
-    def merge(self, later: Catalog) -> Catalog:
+    def merge(self, later: Catalog, last_minute: int) -> Catalog:
+        """`last_minute` is the newest one that this catalog describes."""
+        groups = _merge_names(self.groups, later.groups, NAMES_PER_ROW * GROUPS_MAX)
+        former_topics = dict(self.former_topics)
+        for name, topics in later.groups.items():
+            known, now_former = former_topics.pop(name, {}), later.former_topics.get(name, {})
+            if ever_read := groups.get(name):
+                former = {each: known.get(each, last_minute) for each in ever_read.difference(topics or ())}
+                former_topics[name] = former | {each: max(last_minute, at) for each, at in now_former.items()}
         return Catalog(
             _merge_names(self.topics, later.topics, NAMES_PER_ROW * TOPICS_MAX),
-            _merge_names(self.groups, later.groups, NAMES_PER_ROW * GROUPS_MAX),
+            groups,
             (self.starts_ms + later.starts_ms)[-STARTS_MAX:],
             max(self.intact_since_ms, later.intact_since_ms),
+            {name: each for name, each in former_topics.items() if each and name in groups},
         )
 
 
@@ -80,14 +92,20 @@ class SeriesHistory:
         self._rings[frame.resolution][frame.number % POINTS_KEPT[frame.resolution]] = frame
         return frame
 
+    def add_names(self, later: Catalog) -> None:
+        """Takes the names of samples that are not added yet."""
+        # After the clock has stepped back, the newest minute is not the last one that was recorded.
+        last_minute = max((each.number * each.resolution for each in self), default=0)
+        self.catalog = self.catalog.merge(later, last_minute)
+
     def add_sample(self, sample: Frame) -> list[Frame]:
         """Takes a minute or a part of one. Returns the frames that have changed."""
         return [self._merge(replace(sample, resolution=each, number=sample.number // each)) for each in POINTS_KEPT]
 
     def prepend(self, earlier: SeriesHistory) -> None:
         """Takes over the history from before the start."""
-        recent, self._rings = list(self), earlier._rings
-        self.catalog = earlier.catalog.merge(self.catalog)
+        earlier.add_names(self.catalog)
+        recent, self._rings, self.catalog = list(self), earlier._rings, earlier.catalog
         for frame in recent:
             self._merge(frame)
 

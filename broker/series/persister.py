@@ -56,7 +56,9 @@ class SeriesPersister:
             logger.info("the console's charts may have a gap, because %s is unreadable: %s", self._file.path, error)
             is_intact = False
         if not is_intact:
-            earlier.catalog = earlier.catalog.merge(Catalog(intact_since_ms=self._history.catalog.starts_ms[-1]))
+            earlier.catalog = msgspec.structs.replace(
+                earlier.catalog, intact_since_ms=self._history.catalog.starts_ms[-1]
+            )
         self._history.is_loading = False
         self._history.prepend(earlier)
         merged = [self._history.find(each.resolution, each.number) for each in self._unsaved.values()]

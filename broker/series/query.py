@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import math
 from array import array
-from collections.abc import Callable, Collection, Generator, Iterator
+from collections.abc import Callable, Collection, Generator, Iterator, Mapping
 from itertools import compress
 from typing import TypeAlias
 
@@ -27,40 +28,51 @@ class _RowFilter:
         self._takes_others = name is None and may_describe(resource, None) and may_describe(ResourceType.TOPIC, None)
         self._known: set[int] = set()
         self._index_by_id: dict[int, int] = {}
-        self._packed_ids: bytes | None = None
-        self._withheld: set[int] = set()
-        """The groups that the caller may describe, without all their topics."""
+        self._applied: tuple[bytes, set[int]] | None = None
+        self._withheld_until: dict[int, float] = {}
+        """The groups that the caller may describe without all their topics, and the last minute with such a topic."""
+        self.partly_withheld: set[str] = set()
         self.names: list[str] = []
         self.is_denied = name is not None and not may_describe(resource, name)
 
-    def authorize(self, names: Names, unlisted: Collection[str] = ()) -> Iterator[None]:
+    def authorize(
+        self, names: Names, former_topics: Mapping[str, Mapping[str, int]], unlisted: Collection[str] = ()
+    ) -> Iterator[None]:
         for name, topics in names.items():
             self._known.add(row_id := hash_name(name))
             is_wanted = name not in unlisted if self._name is None else name == self._name
             if is_wanted and self._may_describe(self._resource, name):
                 needed: Collection[str | None] = (None,) if topics is None else topics
-                if all(self._may_describe(ResourceType.TOPIC, each) for each in needed):
+                former = former_topics.get(name, {})
+                denied = [each for each in needed if not self._may_describe(ResourceType.TOPIC, each)]
+                if denied:
+                    self._withheld_until[row_id] = max(former.get(each or "", math.inf) for each in denied)
+                if all(each in former for each in denied):
                     self._index_by_id[row_id] = len(self.names)
                     self.names.append(name)
                 else:
-                    self._withheld.add(row_id)
                     self.is_denied = self._name is not None
             yield
 
-    def apply(self, table: Table) -> None:
-        if table.packed_ids == self._packed_ids:
+    def apply(self, table: Table, first_minute: int) -> None:
+        withheld = {each for each, until in self._withheld_until.items() if first_minute <= until}
+        if self._applied == (table.packed_ids, withheld):
             return
-        self._packed_ids, ids = table.packed_ids, table.read_ids()
-        self.indexes = [self._index_by_id[each] for each in ids if each in self._index_by_id]
-        self.is_named = [each in self._index_by_id for each in ids]
+        self._applied, ids = (table.packed_ids, withheld), table.read_ids()
+        self.is_named = [each in self._index_by_id and each not in withheld for each in ids]
+        self.indexes = [self._index_by_id[each] for each in compress(ids, self.is_named)]
+        withheld_here = withheld.intersection(ids)
+        self.withholds_rows = bool(withheld_here)
+        self.partly_withheld |= {
+            self.names[self._index_by_id[each]] for each in withheld_here & self._index_by_id.keys()
+        }
         self.is_other = [self._takes_others and each not in self._known for each in ids]
         self.is_selected = list(map(max, self.is_named, self.is_other))
         if self._name is None:
             self.has_reached_limit = not self._known.issuperset(ids)
         else:
             may_be_unnamed = OTHERS in ids or hash_name(self._name) in ids
-            self.has_reached_limit = may_be_unnamed and not self.indexes and not self.is_denied
-        self.withholds_rows = not self._withheld.isdisjoint(ids)
+            self.has_reached_limit = may_be_unnamed and not (self.indexes or self.is_denied or self.withholds_rows)
         self.lacks_rows = (self.has_reached_limit and not self._takes_others) or self.withholds_rows
 
 
@@ -84,9 +96,9 @@ def read_series(
     topics = _RowFilter(ResourceType.TOPIC, call.name, may_describe) if call.with_topics else None
     groups = _RowFilter(ResourceType.GROUP, call.name, may_describe) if call.with_groups else None
     if topics:
-        yield from topics.authorize(catalog.topics, unlisted=INTERNAL_TOPICS)
+        yield from topics.authorize(catalog.topics, {}, unlisted=INTERNAL_TOPICS)
     if groups:
-        yield from groups.authorize(catalog.groups)
+        yield from groups.authorize(catalog.groups, catalog.former_topics)
         reply.groups = groups.names
     filters = [each for each in (topics, groups) if each]
     with_node = call.with_node and may_describe(ResourceType.CLUSTER, CLUSTER_NAME)
@@ -104,6 +116,7 @@ def read_series(
         reply.has_reached_limit |= any(each.has_reached_limit for each in filters)
         reply.points.append(point)
         yield
+    reply.partly_withheld_groups = sorted(groups.partly_withheld) if groups else []
     return reply
 
 
@@ -119,18 +132,19 @@ def _describe_time(frame: Frame, open_minute: int, interval_s: float) -> SeriesP
         is_complete=is_complete,
         has_sizes=frame.sizes_minute == end - 1,
         brokers=frame.brokers,
+        fenced_brokers=frame.fenced_brokers,
     )
 
 
 def _sum_topics(frame: Frame, rows: _RowFilter) -> TopicValues | None:
-    rows.apply(frame.topics)
+    rows.apply(frame.topics, frame.number * frame.resolution)
     if not any(rows.is_selected):
         return None
     return TopicValues(*(sum(compress(each, rows.is_selected)) for each in frame.topics.read_columns(TOPIC_RULES)))
 
 
 def _list_groups(frame: Frame, rows: _RowFilter) -> GroupValues | None:
-    rows.apply(frame.groups)
+    rows.apply(frame.groups, frame.number * frame.resolution)
     if not any(rows.is_selected):
         return None
     lags, waits, lag_flags, wait_flags = frame.groups.read_columns(GROUP_RULES)

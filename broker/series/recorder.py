@@ -1,6 +1,7 @@
 """Takes a sample at each full minute of the wall clock, so that all brokers sample at once, and one at the stop.
 
-It uses timers instead of a task, because the stop must finish a sample without waiting.
+A sample belongs to the minute in which its counting began, even if a pause of the process or a step of the clock makes
+it late. The recorder uses timers instead of a task, because the stop must finish a sample without waiting.
 """
 
 from __future__ import annotations
@@ -31,6 +32,8 @@ class SeriesRecorder:
         self._loop = asyncio.get_running_loop()
         self._sampled_s = clock.monotonic()
         self._steps: Generator[None, None, None] | None = None
+        self._next_minute = 0
+        """The minute that begins with the sample in progress."""
         self._load_timer = None if persister is None else self._loop.call_later(LOAD_DELAY_S, persister.load)
         history.catalog = Catalog(starts_ms=(clock.wall_ms(),))
         self._schedule(clock.wall_ms() // history.interval_ms)
@@ -41,36 +44,42 @@ class SeriesRecorder:
             self._load_timer.cancel()
         if self._steps is not None:
             run_to_completion(self._steps)
-        run_to_completion(self._record(self._clock.wall_ms() // self._history.interval_ms, is_last=True))
+            self._history.open_minute = self._next_minute
+        run_to_completion(self._record(is_last=True))
 
     def _schedule(self, minute: int) -> None:
         interval_ms = self._history.interval_ms
         self._history.open_minute = minute
         # The clock may have stepped back during the sample.
         delay_ms = min((minute + 1) * interval_ms - self._clock.wall_ms(), 2 * interval_ms)
+        self._due_s = self._clock.monotonic() + max(0, delay_ms) / 1000
         self._timer: asyncio.Handle = self._loop.call_later(delay_ms / 1000, self._begin_sample)
 
     def _begin_sample(self) -> None:
         minutes = self._clock.wall_ms() / self._history.interval_ms
-        next_minute = int(minutes + TIMING_TOLERANCE)
-        self._steps = self._record(next_minute - 1, ends_minute=minutes - next_minute <= TIMING_TOLERANCE)
-        self._run_slice(self._steps, next_minute)
+        self._next_minute = int(minutes + TIMING_TOLERANCE)
+        is_on_time = abs(minutes - (self._history.open_minute + 1)) <= TIMING_TOLERANCE
+        self._steps = self._record(ends_minute=is_on_time)
+        self._run_slice(self._steps)
 
-    def _run_slice(self, steps: Generator[None, None, None], next_minute: int) -> None:
+    def _run_slice(self, steps: Generator[None, None, None]) -> None:
         is_over = True  # An exception ends only this sample.
         try:
             is_over = run_until(steps, self._clock, self._clock.monotonic() + SLICE_S)
         finally:
             if is_over:
                 self._steps = None
-                self._schedule(next_minute)
+                self._schedule(self._next_minute)
             else:
-                self._timer = self._loop.call_soon(self._run_slice, steps, next_minute)
+                self._timer = self._loop.call_soon(self._run_slice, steps)
 
-    def _record(self, minute: int, *, ends_minute: bool = False, is_last: bool = False) -> Generator[None, None, None]:
+    def _record(self, *, ends_minute: bool = False, is_last: bool = False) -> Generator[None, None, None]:
         before_s, self._sampled_s = self._sampled_s, self._clock.monotonic()
-        frame, names = yield from self._sampler.sample(minute, self._sampled_s - before_s, ends_minute=ends_minute)
-        self._history.catalog = self._history.catalog.merge(names)
+        # A very late timer means that the process was paused. It served nobody then, so that time would dilute rates.
+        was_paused = (self._sampled_s - self._due_s) * 1000 > TIMING_TOLERANCE * self._history.interval_ms
+        counted_s = (self._due_s if was_paused else self._sampled_s) - before_s
+        frame, names = yield from self._sampler.sample(self._history.open_minute, counted_s, ends_minute=ends_minute)
+        self._history.add_names(names)
         changed = self._history.add_sample(frame)
         if self._persister is not None:
             self._persister.save(changed, is_last=is_last)

@@ -33,7 +33,6 @@ class _Leaderships:
         self.flags: dict[str, bytes] = {}
         """For each partition of a topic, whether the broker leads it."""
         self.sizes: dict[str, float] = {}
-        self.replicas_out_of_sync = 0
 
 
 class SeriesSampler:
@@ -46,7 +45,8 @@ class SeriesSampler:
         read_node: Callable[[], NodeValues],
         is_ready: Callable[[], bool],
     ) -> None:
-        """`read_node` returns sums since the start. A broker that is not ready may have been replaced as a leader."""
+        """`read_node` returns sums since the start, and the peak of out-of-sync replicas since its last call. A broker
+        that is not ready may have been replaced as a leader."""
         self._node_id = node_id
         self._replicas = replicas
         self._lag = lag
@@ -89,8 +89,9 @@ class SeriesSampler:
                 self._node,
                 cpu_s=self._node.cpu_s - before.cpu_s,
                 failed_requests=self._node.failed_requests - before.failed_requests,
-                replicas_out_of_sync=led.replicas_out_of_sync if is_ready else None,
+                replicas_out_of_sync=self._node.replicas_out_of_sync if is_ready else None,
             ),
+            fenced_brokers=tuple(sorted(number for number, each in image.cluster.brokers.items() if each.fenced)),
         )
         return frame, Catalog(topic_names, group_names)
 
@@ -103,10 +104,8 @@ class SeriesSampler:
                     flags[number] = True
                     replica = self._replicas.by_id.get((topic.id, number))
                     size += math.nan if replica is None else replica.log.size_bytes
-                    led.replicas_out_of_sync += len(partition.replicas) - len(partition.isr)
                 elif partition.leader < 0 and self._node_id in partition.replicas:
                     size = math.nan
-                    led.replicas_out_of_sync += 1
                 yield
             has_moved = any(flags) if self._led is None else any(map(ne, flags, self._led.get(name, b"")))
             led.flags[name] = bytes(flags)

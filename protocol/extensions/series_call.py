@@ -27,7 +27,7 @@ class ReadSeries(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class NodeValues(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The first two are sums over the point's time, and the others its worst sample. None is unknown."""
+    """The first two are sums over the point's time, and the others its worst value. None is unknown."""
 
     cpu_s: float
     failed_requests: int
@@ -78,6 +78,8 @@ class SeriesPoint(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     lacks_topics: bool = False
     lacks_groups: bool = False
     """Whether topics or groups that the call asks for may be missing from the values."""
+    fenced_brokers: tuple[int, ...] = ()
+    """Those of `brokers` that were fenced at a sample. Barnabas 0.7.0 does not report them."""
 
 
 class SeriesReply(msgspec.Struct, kw_only=True):
@@ -99,4 +101,6 @@ class SeriesReply(msgspec.Struct, kw_only=True):
     """Whether a group that the caller may describe is left out, because of its topics."""
     starts_ms: list[int] = []
     groups: list[str] = []
+    partly_withheld_groups: list[str] = []
+    """Those of `groups` that are left out of some points, because of topics that they read at that time."""
     points: list[SeriesPoint] = []

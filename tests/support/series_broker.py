@@ -5,6 +5,7 @@ Whole nodes send millions of heartbeats in a week. These need only the loop's ti
 
 from __future__ import annotations
 
+import asyncio
 import random
 from types import SimpleNamespace
 
@@ -68,11 +69,13 @@ class SeriesCluster:
         stats.bytes_in += 10 * records
         self.logs[name, number].log.size_bytes += 10 * records
 
-    def read(self, resolution=MINUTES, count=None, may_describe=lambda resource, name: True, **options):
+    def read(self, resolution=MINUTES, count=None, may_describe=lambda resource, name: True, window_ms=None, **options):
         options = {"with_topics": True, "with_groups": True} | options
         call = ReadSeries(resolution=resolution, count=count or POINTS_KEPT[resolution], **options)
-        replies = {n: each.answer(call, may_describe) for n, each in self.brokers.items()}
-        return ClusterSeries(call, {n: msgspec.msgpack.decode(each, type=SeriesReply) for n, each in replies.items()})
+        replies = {n: each.answer(call, may_describe) for n, each in self.brokers.items() if not each.fenced}
+        return ClusterSeries(
+            call, {n: msgspec.msgpack.decode(each, type=SeriesReply) for n, each in replies.items()}, window_ms
+        )
 
 
 class SeriesBroker:
@@ -84,6 +87,7 @@ class SeriesBroker:
         self.offset_ms = START_MS - round(loop.time() * 1000)
         self.files, self.executor = DiskFiles(), LoopExecutor(random.Random(0), Slowness(0), 1)
         self.has_room = self.is_ready = True
+        self.fenced = False
         self._cluster = cluster
 
     def start(self):
@@ -100,6 +104,11 @@ class SeriesBroker:
 
     def crash(self):
         self._recorder._timer.cancel()
+
+    def pause(self, seconds):
+        """As SIGSTOP does: both clocks run on, and the timer fires late."""
+        self._recorder._timer.cancel()
+        asyncio.get_running_loop().call_later(seconds, self._recorder._begin_sample)
 
     def answer(self, call, may_describe):
         return msgspec.msgpack.encode(run_to_completion(read_series(self.history, call, may_describe, self.wall_ms())))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import groupby
@@ -12,32 +13,44 @@ import msgspec
 from admin.series import Series, Value
 from common.quantities import duration_text, size_text
 
-SPAN_MS_MIN: Final = 30_000
+SPAN_MS_MIN: Final = 2000
 GAP_MS: Final = 30_000
 """Polls further apart are not joined, because polling was paused in between."""
-MARK_WIDTH_MIN: Final = 0.4
+MARK_WIDTH_MIN: Final = 0.6
 """A minute without data stays visible in a day."""
+_TOPS: Final = (10, 12, 16, 20, 30, 40, 50, 60, 80, 100)
+"""Round numbers whose halves are round too."""
+_LONG_NUMBER: Final = re.compile(r"\d+(?:,\d{3})+")
+
+
+class Moment(NamedTuple):
+    """What is known about the brokers during one point of a chart."""
+
+    at_ms: int
+    """The start of the point."""
+    is_recorded: bool = True
+    """False if no broker has recorded it, or the console did not poll."""
+    missing_brokers: tuple[int, ...] = ()
+    down_brokers: tuple[int, ...] = ()
+
+    def find_missing(self, values: Iterable[Value | None]) -> set[int]:
+        """Returns the brokers whose data a point needs. Without a value, any that is missing may have had it."""
+        if known := list(filter(None, values)):
+            return {broker for each in known for broker in each.missing_brokers}
+        return set(self.missing_brokers)
 
 
 class Timeline(NamedTuple):
     start_ms: int
     end_ms: int
-    times_ms: Sequence[int]
-    """The start of each point."""
+    moments: Sequence[Moment]
     step_ms: int = 0
+    """The length of a point. It is zero for polls."""
     starts: Sequence[tuple[int, int]] = ()
     """The times at which brokers have started, with their ids."""
-    missing_brokers: Sequence[tuple[int, ...]] = ()
-    """Those of each point."""
 
     def place(self, at_ms: float) -> float:
-        return min(100.0, round(100 * (at_ms - self.start_ms) / (self.end_ms - self.start_ms), 2))
-
-    def find_missing(self, index: int, values: Iterable[Value | None]) -> set[int]:
-        """Returns the brokers whose data a point needs. Without a value, any that is missing may have had it."""
-        if known := list(filter(None, values)):
-            return {broker for each in known for broker in each.missing_brokers}
-        return set(self.missing_brokers[index] if self.missing_brokers else ())
+        return max(0.0, min(100.0, round(100 * (at_ms - self.start_ms) / (self.end_ms - self.start_ms), 2)))
 
 
 class Line(NamedTuple):
@@ -51,63 +64,73 @@ class Chart(NamedTuple):
     lines: tuple[Line, ...] = ()
     area: str = ""
     gaps: str = ""
-    missing_brokers: str = ""
+    outages: str = ""
     starts: str = ""
     """These four are SVG paths."""
-    top: str = ""
-    ticks_ms: Sequence[int] = ()
+    labels: Sequence[str] = ()
+    """Those of the y axis, from the top."""
+    start_ms: int = 0
+    end_ms: int = 0
     step_ms: int = 0
     moments: str = "[]"
     """JSON for the tooltip: each point's position, time, text, and its rank among the points of one pixel."""
+    caveat: str = ""
+    """Why the end of the line may be below the number above the chart."""
+    placeholder: str = ""
+    """The text that stands for a chart without any value."""
 
 
 def draw(timeline: Timeline, lines: Mapping[str, Series], as_text: Callable[[float], str], top: float) -> Chart:
-    xs = [timeline.place(each + timeline.step_ms / 2) for each in timeline.times_ms]
-    columns = list(zip(*lines.values(), strict=True))
-    lacks_broker = [bool(timeline.find_missing(index, each)) for index, each in enumerate(columns)]
+    moments = timeline.moments
+    spans = [(timeline.place(each.at_ms), timeline.place(each.at_ms + timeline.step_ms)) for each in moments]
+    if len(spans) == 1:
+        spans = [(0, 100)]
     drawn, areas = [], []
     for label, series in lines.items():
-        points = [
-            f"{x:g},{100 - 100 * each.number / top:.3g}" if each else "" for x, each in zip(xs, series, strict=True)
-        ]
+        heights = [f"{100 - 100 * each.number / top:.3g}" if each else None for each in series]
         whole = _find_runs(each is not None and not each.is_partial for each in series)
         partial = _find_runs(each is not None and each.is_partial for each in series)
         drawn.append(
             Line(
                 label,
-                "".join(_join(points[first:end]) for first, end in whole),
-                "".join(_join(points[max(0, first - 1) : end + 1]) for first, end in partial),
+                "".join(_trace(spans, heights, first, end) for first, end in whole),
+                "".join(_trace(spans, heights, max(0, first - 1), end + 1) for first, end in partial),
                 _format_value(series[-1], as_text) if series[-1] else None,
             )
         )
         if len(lines) == 1:
-            areas = [f"{_join(points[first:end])}V100H{xs[first]:g}Z" for first, end in _find_runs(map(bool, series))]
+            runs = _find_runs(map(bool, series))
+            areas = [f"{_trace(spans, heights, first, end)}V100H{spans[first][0]:g}Z" for first, end in runs]
+    has_values = any(any(each) for each in lines.values())
     return Chart(
         tuple(drawn),
         "".join(areas),
-        gaps=_shade(timeline, (not any(each) and not lacks_broker[index] for index, each in enumerate(columns))),
-        missing_brokers=_shade(timeline, lacks_broker),
-        starts="".join(f"M{timeline.place(at_ms):g},-4V100" for at_ms, _ in timeline.starts),
-        top=as_text(top),
-        ticks_ms=(timeline.start_ms, (timeline.start_ms + timeline.end_ms) // 2),
+        gaps=_shade(timeline, (not each.is_recorded for each in moments)),
+        outages=_shade(timeline, (bool(each.down_brokers) for each in moments)),
+        starts="".join(f"M{timeline.place(at_ms):g},106h0" for at_ms, _ in timeline.starts),
+        labels=(_shorten(as_text(top)), _shorten(as_text(top / 2)), "0") if has_values else (),
+        start_ms=timeline.start_ms,
+        end_ms=timeline.end_ms,
         step_ms=timeline.step_ms,
-        moments=_list_moments(timeline, xs, lines, as_text, top),
+        moments=_list_moments(timeline, [round(sum(each) / 2, 2) for each in spans], lines, as_text, top),
+        caveat=_find_caveat(moments[-1], lines[""][-1]) if "" in lines else "",
+        placeholder="" if has_values else "No data",
     )
 
 
-def draw_polls(polls: Iterable[tuple[float, float | None]], as_text: Callable[[float], str]) -> Chart:
-    """Takes times in seconds with their values. The newest is at the right edge."""
-    values: dict[int, Value | None] = {}
+def draw_polls(polls: Iterable[tuple[float, Value | None]], as_text: Callable[[float], str]) -> Chart:
+    """Takes times in seconds with their values, and spreads them over the whole width."""
+    values: dict[Moment, Value | None] = {}
     last_ms = None
-    for at_s, number in polls:
-        if number is not None:
+    for at_s, value in polls:
+        if value is not None:
             if last_ms is not None and at_s * 1000 - last_ms > GAP_MS:
-                values[last_ms + 1] = None
-            values[last_ms := round(at_s * 1000)] = Value(number)
+                values[Moment(last_ms + 1, is_recorded=False)] = None
+            values[Moment(last_ms := round(at_s * 1000))] = value
     if last_ms is None:
-        return Chart()
-    timeline = Timeline(min(*values, last_ms - SPAN_MS_MIN), last_ms, list(values))
-    series = list(values.values())
+        return Chart(placeholder="No data yet")
+    moments, series = list(values), list(values.values())
+    timeline = Timeline(min(moments[0].at_ms, last_ms - SPAN_MS_MIN), last_ms, moments)
     return draw(timeline, {"": series}, as_text, ceiling(find_peak([series])))
 
 
@@ -125,39 +148,71 @@ def _find_runs(flags: Iterable[bool]) -> list[tuple[int, int]]:
     return runs
 
 
-def _join(points: Iterable[str]) -> str:
-    """The empty stroke at the end makes a single point visible."""
-    return f"M{'L'.join(filter(None, points))}h0"
+def _trace(spans: Sequence[tuple[float, float]], heights: Sequence[str | None], first: int, end: int) -> str:
+    """Returns a path through the middles of some points. Where the line begins or ends, it reaches the point's edge.
+
+    The empty stroke at the end makes a single poll visible.
+    """
+    points = []
+    for index in range(first, min(end, len(spans))):
+        if (y := heights[index]) is not None:
+            left, right = spans[index]
+            xs = [round((left + right) / 2, 2)]
+            if index == 0 or heights[index - 1] is None:
+                xs.insert(0, left)
+            if index == len(spans) - 1 or heights[index + 1] is None:
+                xs.append(right)
+            points += [f"{x:g},{y}" for x in dict.fromkeys(xs)]
+    return f"M{'L'.join(points)}h0"
 
 
 def _shade(timeline: Timeline, flags: Iterable[bool]) -> str:
-    edges = [*timeline.times_ms, timeline.end_ms]
+    edges = [*(each.at_ms for each in timeline.moments), timeline.end_ms]
     spans = [(timeline.place(edges[first]), timeline.place(edges[end])) for first, end in _find_runs(flags)]
     return "".join(f"M{left:g},0H{max(right, left + MARK_WIDTH_MIN):g}V100H{left:g}Z" for left, right in spans)
+
+
+def _find_caveat(moment: Moment, value: Value | None) -> str:
+    if missing := moment.find_missing([value]):
+        return f"Partial chart: missing data from {name_brokers(missing)}"
+    return "Partial chart: some values are unknown" if value and value.is_partial else ""
 
 
 def _list_moments(
     timeline: Timeline, xs: Sequence[float], lines: Mapping[str, Series], as_text: Callable[[float], str], top: float
 ) -> str:
+    times_ms = [each.at_ms for each in timeline.moments]
     started: dict[int, set[int]] = {}
     for at_ms, broker in timeline.starts:
-        started.setdefault(bisect_right(timeline.times_ms, at_ms) - 1, set()).add(broker)
+        started.setdefault(bisect_right(times_ms, at_ms) - 1, set()).add(broker)
     moments = []
-    for index, (x, at_ms) in enumerate(zip(xs, timeline.times_ms, strict=True)):
+    for index, (x, moment) in enumerate(zip(xs, timeline.moments, strict=True)):
         values = {label: series[index] for label, series in lines.items()}
         texts = [f"{label and f'{label}: '}{_format_value(each, as_text)}" for label, each in values.items()]
-        if missing := timeline.find_missing(index, values.values()):
-            texts.append(f"data of {name_brokers(missing)} is incomplete")
         rank = round(100 * find_peak([list(values.values())]) / top)
+        if down := moment.down_brokers:
+            texts.append(f"{name_brokers(down)} {'was' if len(down) == 1 else 'were'} down")
+        if missing := moment.find_missing(values.values()).difference(down):
+            texts.append(f"missing data from {name_brokers(missing)}")
         if index in started:
             texts.append(f"{name_brokers(started[index])} started")
             rank += 100
-        moments.append((x, at_ms, "\n".join(texts), rank))
+        moments.append((x, moment.at_ms, "\n".join(texts), rank))
     return msgspec.json.encode(moments).decode()
 
 
 def _format_value(value: Value | None, as_text: Callable[[float], str]) -> str:
     return "no data" if value is None else f"{'at least ' * value.is_partial}{as_text(value.number)}"
+
+
+def _shorten(label: str) -> str:
+    """Shortens the round value of an axis label: 1,500,000/s becomes 1.5M/s, and 40 bytes becomes 40 B."""
+
+    def abbreviate(found: re.Match[str]) -> str:
+        thousands = min(found[0].count(","), 4)
+        return f"{int(found[0].replace(',', '')) / 1000**thousands:g}{' kMGT'[thousands]}"
+
+    return re.sub("bytes?", "B", _LONG_NUMBER.sub(abbreviate, label))
 
 
 def name_brokers(brokers: Iterable[int]) -> str:
@@ -166,9 +221,11 @@ def name_brokers(brokers: Iterable[int]) -> str:
 
 
 def ceiling(value: float) -> int:
-    """Returns the next round number above a value: 1, 2, 5, 10, 20 and so on."""
-    power = 10 ** (len(str(int(value))) - 1)
-    return int(next(step * power for step in (1, 2, 5, 10) if step * power > value))
+    """Returns the top of an axis: the next round number above a value whose half is a whole number."""
+    if value < _TOPS[0]:
+        return 2 * int(value / 2 + 1)
+    power: int = 10 ** (len(str(int(value))) - 2)
+    return next(step * power for step in _TOPS if step * power > value)
 
 
 def duration_ceiling(seconds: float) -> int:

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from array import array
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from admin.diagnosis.rates import Rates
+from admin.series import Value
 
 SHOWN_S: Final = 300.0
 POINTS_MAX: Final = 160
@@ -33,9 +34,20 @@ class Point(NamedTuple):
     group_lags: Figures
     partial_lags: frozenset[str]
     """The groups whose lag is unknown in some partition."""
+    silent_brokers: tuple[int, ...] = ()
+    """The brokers that did not respond to the poll."""
+
+    def qualify(self, number: float | None, source: str, name: str | None) -> Value | None:
+        """Marks one of its numbers as partial if it may lack a part. `name` is None for a total."""
+        if source == "groups" and name is not None:
+            return None if number is None else Value(number, name in self.partial_lags)
+        is_partial = bool(self.silent_brokers or (source == "groups" and self.partial_lags))
+        return None if number is None else Value(number, is_partial, self.silent_brokers)
 
 
-def append_sample(points: Sequence[Point], at_s: float, rates: Rates, size: int | None) -> tuple[Point, ...]:
+def append_sample(
+    points: Sequence[Point], at_s: float, rates: Rates, size: int | None, silent_brokers: Iterable[int] = ()
+) -> tuple[Point, ...]:
     """Returns the samples with a new one added and expired ones removed."""
     last = points[-1] if points else None
     partial = frozenset(each.group for each in rates.groups if not each.lag_is_whole)
@@ -47,6 +59,7 @@ def append_sample(points: Sequence[Point], at_s: float, rates: Rates, size: int 
         _figures({each.topic: each.records_per_s for each in rates.topics}, last.topic_rates if last else None),
         _figures({each.group: each.lag for each in rates.groups}, last.group_lags if last else None),
         last.partial_lags if last and last.partial_lags == partial else partial,
+        tuple(sorted(silent_brokers)),
     )
     return (*(each for each in points[1 - POINTS_MAX :] if 0 < at_s - each.at_s <= SHOWN_S), new)
 

@@ -14,8 +14,10 @@ from client.addresses import Address
 from client.client import Client
 from client.errors import ClientError
 from client.series import ask_series
-from gateway.console.charts.drawing import Chart, Timeline, draw, find_peak, name_brokers
-from gateway.console.charts.table import Metric, TimeRange
+from gateway.console.charts.drawing import Chart, draw, find_peak, name_brokers
+from gateway.console.charts.fitting import fit_timeline
+from gateway.console.charts.ranges import HistoryExtent, TimeRange
+from gateway.console.charts.table import Metric
 from gateway.console.charts.trend import WINDOW_MINUTES, LagHistory
 from gateway.console.cluster_view import ClusterView
 from protocol.extensions.series_call import GROUPS_MAX, MINUTES, TOPICS_MAX, ReadSeries, SeriesReply
@@ -34,7 +36,7 @@ SAMPLING_S: Final = 1.0
 
 
 class Summary(NamedTuple):
-    recorded_samples: int | None = None
+    extent: HistoryExtent | None = None
     """None if no broker has answered with time series."""
     lags: Mapping[str, LagHistory] = {}
     notes: tuple[str, ...] = ()
@@ -46,6 +48,8 @@ class StoredCharts(NamedTuple):
     peak_lags: Mapping[str, Value]
     notes: tuple[str, ...]
     version: str
+    is_shortened: bool = False
+    """Whether the charts begin later than the range, because there is no earlier data."""
 
 
 class _Answers(NamedTuple):
@@ -87,48 +91,62 @@ class SeriesReader:
             with_node="node" in sources,
             name=name,
         )
-        return self._read(cluster, call, metrics, lambda answers: _draw_all(answers, metrics))
+        return self._read(
+            cluster,
+            call,
+            metrics,
+            lambda answers: _draw_all(answers, metrics, is_zoomed=span.window_ms is not None),
+            span.window_ms,
+        )
 
     def _read(
-        self, cluster: ClusterView, call: ReadSeries, use: Hashable, convert: Callable[[_Answers], T]
+        self,
+        cluster: ClusterView,
+        call: ReadSeries,
+        use: Hashable,
+        convert: Callable[[_Answers], T],
+        window_ms: tuple[int, int] | None = None,
     ) -> T | None:
         def fetch() -> tuple[float, T]:
-            answers = self._ask_all(cluster, call)
+            answers = self._ask_all(cluster, call, window_ms)
             result = convert(answers)
             return time.monotonic() + answers.fresh_s, result
 
         with self._lock:
             now_s = time.monotonic()
-            read = self._cache.pop((call, use), None)
+            read = self._cache.pop((call, use, window_ms), None)
             if read is None:
                 read = _Read(self._threads.submit(fetch), now_s, None)
             elif read.future.done():
                 until_s, last = read.future.result()
                 if now_s >= until_s:
                     read = _Read(self._threads.submit(fetch), now_s, last if now_s < until_s + FRESH_S else None)
-            self._cache[call, use] = read
+            self._cache[call, use, window_ms] = read
             if len(self._cache) > ENTRIES_MAX:
                 self._cache.pop(next(iter(self._cache))).future.cancel()
         is_done = wait([read.future], max(0, read.begun_s + PATIENCE_S - now_s)).done and not read.future.cancelled()
         found: T | None = read.future.result()[1] if is_done else read.previous
         return found
 
-    def _ask_all(self, cluster: ClusterView, call: ReadSeries) -> _Answers:
+    def _ask_all(self, cluster: ClusterView, call: ReadSeries, window_ms: tuple[int, int] | None) -> _Answers:
         silent = cluster.sample.silent
         brokers = [each for each in cluster.snapshot.brokers if each.id not in silent]
         with ThreadPoolExecutor(THREADS_MAX) as pool:
             results = dict(pool.map(lambda each: (each.id, self._ask(each, call)), brokers))
         replies = {broker: each for broker, each in results.items() if isinstance(each, SeriesReply)}
         failures = {broker: each for broker, each in results.items() if isinstance(each, ClientError)}
-        notes = [f"The history of broker {broker} is missing: {error}" for broker, error in failures.items()]
+        notes = [f"Cannot read the history of broker {broker}: {error}" for broker, error in failures.items()]
         if not replies:
             return _Answers(None, tuple(notes), RETRY_S if failures or silent else FRESH_S)
-        series = ClusterSeries(call, replies)
+        series = ClusterSeries(call, replies, window_ms)
         absent = series.find_registered_brokers() - results.keys()
         if absent:
-            notes.append(f"The history of {name_brokers(absent)} is missing: a broker shows it only while it runs.")
+            notes.append(
+                f"Cannot reach {name_brokers(absent)}. Each broker stores its own part of the charts, "
+                "so they are incomplete until it is back."
+            )
         if without := [broker for broker, each in results.items() if each is None]:
-            notes.append(f"There is no history on {name_brokers(without)}: it needs a release after Barnabas 0.6.")
+            notes.append(f"No history on {name_brokers(without)}: that needs Barnabas 0.7 or later.")
         fresh_s = min(each.next_sample_in_ms for each in replies.values()) / 1000 + SAMPLING_S
         if failures or absent or any(each.is_loading for each in replies.values()):
             fresh_s = min(fresh_s, RETRY_S)
@@ -145,16 +163,20 @@ class SeriesReader:
 def _list_limits(series: ClusterSeries, call: ReadSeries) -> Iterator[str]:
     replies = series.replies
     if loading := [broker for broker, each in replies.items() if each.is_loading]:
-        yield f"The history from before the start of {name_brokers(loading)} is still being read."
+        yield f"Still loading the earlier history of {name_brokers(loading)}."
     if series.skewed_brokers:
         yield f"The clock of {name_brokers(series.skewed_brokers)} differs from the others, which shifts its data."
     if any(each.is_denied for each in replies.values()):
         needed = (
-            "the cluster" if call.with_node else "the group and all its topics" if call.with_groups else "the topic"
+            "the cluster"
+            if call.with_node
+            else "the group and all topics in which it has offsets"
+            if call.with_groups
+            else "the topic"
         )
         yield f"These charts need the permission to describe {needed}."
     elif any(each.withholds_groups for each in replies.values()):
-        yield "The totals leave out groups that have read topics which you may not describe."
+        yield "The charts leave out the times at which a group had offsets in a topic that you may not describe."
     if any(each.has_reached_limit for each in replies.values()):
         limit = f"A broker keeps separate series only for its {TOPICS_MAX} most active topics and {GROUPS_MAX} groups."
         if call.name is None:
@@ -166,20 +188,23 @@ def _list_limits(series: ClusterSeries, call: ReadSeries) -> Iterator[str]:
 def _summarize(answers: _Answers) -> Summary:
     if (series := answers.series) is None:
         return Summary(notes=answers.notes)
-    return Summary(max(each.recorded_samples for each in series.replies.values()), series.list_exact_lags())
+    samples = max(each.recorded_samples for each in series.replies.values())
+    return Summary(HistoryExtent(samples, series.times_ms.stop, series.step_ms), series.list_exact_lags())
 
 
-def _draw_all(answers: _Answers, metrics: tuple[Metric, ...]) -> StoredCharts:
+def _draw_all(answers: _Answers, metrics: tuple[Metric, ...], *, is_zoomed: bool) -> StoredCharts:
     version = str(time.time_ns())
-    if (series := answers.series) is None:
+    if (series := answers.series) is None or any(each.is_denied for each in series.replies.values()):
         return StoredCharts({}, {}, answers.notes, version)
-    times_ms = series.times_ms
-    timeline = Timeline(
-        times_ms.start, times_ms.stop, times_ms, series.step_ms, series.list_starts(), series.list_missing_brokers()
-    )
+    lines = {metric: metric.read(series) for metric in metrics}
+    all_lines = [each for of_metric in lines.values() for each in of_metric.values()]
+    timeline = fit_timeline(series, () if is_zoomed else all_lines)
+    if timeline is None:
+        note = "No data in this range" if is_zoomed else "The first point comes within a minute"
+        return StoredCharts(dict.fromkeys(metrics, Chart(placeholder=note)), {}, answers.notes, version)
     charts = {}
-    if not any(each.is_denied for each in series.replies.values()):
-        for metric in metrics:
-            lines = metric.read(series)
-            charts[metric] = draw(timeline, lines, metric.as_text, metric.find_top(find_peak(lines.values())))
-    return StoredCharts(charts, series.find_peak_lags(), answers.notes, version)
+    for metric, of_metric in lines.items():
+        shown = {label: each[-len(timeline.moments) :] for label, each in of_metric.items()}
+        charts[metric] = draw(timeline, shown, metric.as_text, metric.find_top(find_peak(shown.values())))
+    is_shortened = timeline.start_ms > series.times_ms.start
+    return StoredCharts(charts, series.find_peak_lags(), answers.notes, version, is_shortened)

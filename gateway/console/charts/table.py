@@ -1,4 +1,4 @@
-"""The table of all charts, and of their time ranges."""
+"""The table of all charts."""
 
 from __future__ import annotations
 
@@ -16,21 +16,7 @@ from gateway.console.charts.drawing import (
     size_of,
     wait_of,
 )
-from protocol.extensions.series_call import MINUTES, POINTS_KEPT, QUARTERS, NodeValues
-
-
-class TimeRange(NamedTuple):
-    resolution: int
-    points: int
-
-
-LIVE: Final = "live"
-RANGES: Final = {
-    "hour": TimeRange(MINUTES, 60),
-    "day": TimeRange(MINUTES, POINTS_KEPT[MINUTES]),
-    "week": TimeRange(QUARTERS, POINTS_KEPT[QUARTERS]),
-}
-"""By the value of `range` in a URL."""
+from protocol.extensions.series_call import NodeValues
 
 
 class Metric(NamedTuple):
@@ -73,7 +59,7 @@ SIZE: Final = Metric("Size without replicas", "size", "topics", lambda series: {
 LAG: Final = Metric("Lag", "lag", "groups", lambda series: {"": series.sum_lags()}, count_of)
 TOTAL_LAG: Final = LAG._replace(title="Lag of all groups")
 WAIT: Final = Metric(
-    "Wait of the oldest unread record",
+    "Age of the oldest unread record",
     "read",
     "groups",
     lambda series: {"": series.find_longest_waits()},
@@ -82,12 +68,14 @@ WAIT: Final = Metric(
 )
 OF_TOPICS: Final = (RECORDS, BYTES_WRITTEN, BYTES_READ, SIZE)
 OF_NODES: Final = (
-    _of_nodes("CPU time, of one core", lambda each: 100 * each.cpu_s, lambda each: f"{number_of(each)}%", is_rate=True),
+    _of_nodes(
+        "CPU, in percent of one core", lambda each: 100 * each.cpu_s, lambda each: f"{number_of(each)}%", is_rate=True
+    ),
     _of_nodes("Memory", lambda each: each.memory_bytes, size_of),
-    _of_nodes("Free disk", lambda each: each.free_disk_bytes, size_of),
+    _of_nodes("Free disk space", lambda each: each.free_disk_bytes, size_of),
     _of_nodes("Connections", lambda each: each.connections, count_of),
     _of_nodes(
         "Failed requests", lambda each: 60 * each.failed_requests, lambda each: f"{number_of(each)}/min", is_rate=True
     ),
-    _of_nodes("Replicas out of sync, by leader", lambda each: each.replicas_out_of_sync, count_of),
+    _of_nodes("Out-of-sync replicas, by leader", lambda each: each.replicas_out_of_sync, count_of),
 )

@@ -46,6 +46,7 @@ function renew(old, page) {
   for (const each of $$("summary", old)) each.parentNode.open = opened.get(each.textContent) ?? each.parentNode.open;
   if (scrolled) $(".wide", old)?.scrollTo(scrolled, 0);
   if (focused) $$(focusable, old).find((each) => name(each) === focused)?.focus({ preventScroll: true });
+  labelAxes();
   point();
 }
 

@@ -15,11 +15,12 @@ function partsOf(when) {
   return Number.isNaN(shifted.getTime()) ? null : shifted.toISOString().split(/[T.Z]/);
 }
 
+const dayOf = (when) => new Date(partsOf(when)[0]).toLocaleDateString("en", { month: "short", day: "numeric", timeZone: "UTC" });
+
 // For charts: "09:30", "Jan 31, 09:30" on another day, and with seconds between two minutes.
 function shortTimeOf(when) {
   const [date, clock] = partsOf(when);
-  const day = new Date(date).toLocaleDateString("en", { month: "short", day: "numeric", timeZone: "UTC" });
-  return (date === partsOf(new Date())[0] ? "" : `${day}, `) + clock.replace(/:00$/, "");
+  return (date === partsOf(new Date())[0] ? "" : `${dayOf(when)}, `) + clock.replace(/:00$/, "");
 }
 
 function showTimes(within) {
@@ -28,7 +29,7 @@ function showTimes(within) {
     const [date, clock, milliseconds] = partsOf(new Date(Number(time.dataset.ms))) ?? [];
     if (!date) continue;
     time.title = time.dateTime;
-    if (time.closest(".axis")) time.textContent = shortTimeOf(new Date(Number(time.dataset.ms)));
+    if (time.closest(".charts")) time.textContent = shortTimeOf(new Date(Number(time.dataset.ms)));
     else time.textContent = (date === today ? "" : `${date} `) + clock + (time.closest("#records, .record") ? `.${milliseconds}` : "");
   }
   for (const each of within.querySelectorAll("[data-zone-name]")) each.textContent = zoneName();
@@ -81,6 +82,7 @@ function switchZone() {
   else localStorage.removeItem(UTC_KEY);
   zones.forEach(showTypedTime);
   showTimes(document);
+  labelAxes();
 }
 
 document.querySelectorAll("[data-zone]").forEach(showTypedTime);

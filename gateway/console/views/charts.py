@@ -9,12 +9,12 @@ from admin.diagnosis.rates import GroupLag
 from admin.series import Value
 from gateway.console.charts.drawing import Chart, draw_polls
 from gateway.console.charts.live_history import Point
-from gateway.console.charts.table import LIVE, RANGES, Metric
+from gateway.console.charts.ranges import LIVE, RANGES, ZOOMED, choose_range
+from gateway.console.charts.table import Metric
 from gateway.console.request_context import RequestContext
 
 VERSION_HEADER: Final = "x-charts-version"
 """A page that refreshes itself names the charts that it has, because they are large, and change once a minute."""
-SAMPLES_MIN: Final = 2
 
 
 class ChartPanel(NamedTuple):
@@ -26,9 +26,13 @@ class ChartPanel(NamedTuple):
     version: str = ""
     is_unchanged: bool = False
     is_pending: bool = False
+    is_shortened: bool = False
+    """Whether the charts begin later than the range, because there is no earlier data."""
 
     def find_peak(self, group: GroupLag) -> int:
-        return max(group.lag, int(self.peak_lags.get(group.group, Value(0)).number))
+        """A zoomed range does not include the present."""
+        peak = int(self.peak_lags.get(group.group, Value(0)).number)
+        return peak if self.range == ZOOMED else max(group.lag, peak)
 
 
 def chart_panel(
@@ -41,28 +45,30 @@ def chart_panel(
     """`live` reads the metrics that the console's own polls have. `name` selects a topic or a group."""
     cluster, reader, live = context.cluster, context.user_context.series, live or {}
     summary = reader.read_summary(cluster)
-    ranges = [] if summary.recorded_samples is None else [LIVE, *RANGES] if live else list(RANGES)
-    chosen = context.fields["range"]
-    if chosen not in ranges:
-        chosen = _choose_range(summary.recorded_samples, has_live=bool(live))
+    ranges = [] if summary.extent is None else [LIVE, *RANGES] if live else list(RANGES)
+    chosen, span = choose_range(context.fields["range"], summary.extent, has_live=bool(live))
     notes = summary.notes
-    if chosen != LIVE:
-        stored = reader.read_charts(cluster, metrics, RANGES[chosen], name)
+    if span is not None:
+        stored = reader.read_charts(cluster, metrics, span, name)
         if stored is None:
             return ChartPanel({}, chosen, ranges, notes, is_pending=True)
         notes = stored.notes
         if stored.charts or not live:
-            is_unchanged = context.headers.get(VERSION_HEADER) == stored.version
-            return ChartPanel(stored.charts, chosen, ranges, notes, stored.peak_lags, stored.version, is_unchanged)
+            version = f"{stored.version}-{chosen}"
+            return ChartPanel(
+                stored.charts,
+                chosen,
+                ranges,
+                notes,
+                stored.peak_lags,
+                version,
+                is_unchanged=context.headers.get(VERSION_HEADER) == version,
+                is_shortened=stored.is_shortened,
+            )
     charts = {
-        metric: draw_polls(((each.at_s, read(each)) for each in cluster.points), metric.as_text)
+        metric: draw_polls(
+            ((each.at_s, each.qualify(read(each), metric.source, name)) for each in cluster.points), metric.as_text
+        )
         for metric, read in live.items()
     }
     return ChartPanel(charts, LIVE, ranges, notes, is_pending=summary.is_pending)
-
-
-def _choose_range(recorded_samples: int | None, *, has_live: bool) -> str:
-    """The default is a day, unless a new cluster would leave most of it empty."""
-    if recorded_samples is None or (recorded_samples < SAMPLES_MIN and has_live):
-        return LIVE
-    return "hour" if recorded_samples <= RANGES["hour"].points else "day"

@@ -73,9 +73,9 @@ def after_incident(tmp_path_factory):
 
 def read_moments(page, title):
     return json.loads(
-        page.get_by_role("img", name=re.compile(f"^{title}, over the last (hour|day|week)")).get_attribute(
-            "data-moments"
-        )
+        page.get_by_role(
+            "img", name=re.compile(f"^{title}, (over the last (hour|day|week)|in the selected)")
+        ).get_attribute("data-moments")
     )
 
 
@@ -94,17 +94,49 @@ def test_an_operator_sees_the_incident_and_the_restart(browser, after_incident):
         page.get_by_role("link", name="Day").click()
         page.wait_for_url("**/?range=day")
         texts = [each[2] for each in read_moments(page, "Records written")]
-        assert texts[0] == "no data" and sum("broker 1 started" in each for each in texts) == 2
+        assert "broker 1 started" in texts[0] and sum("broker 1 started" in each for each in texts) == 2
         expect(page.locator("#behind tbody tr").first).to_have_text("payrollEmpty04,000")
         page.get_by_role("link", name="payroll").click()
         page.wait_for_url("**/group?id=payroll&range=day")
         expect(page.locator("#now-1")).to_have_text("0")
         assert find_peak(page, "Lag")[0] == 4000
         page.get_by_role("img", name="Lag").hover(position={"x": 5, "y": 9})
-        expect(page.locator(".pointed").first).to_contain_text("no data")
+        expect(page.locator(".pointed").first).to_contain_text(re.compile(r":\d\d to \d\d:"))
         visit(page, "/nodes?range=week")
         assert any("MB" in each[2] for each in read_moments(page, "Memory"))
         assert not faults(page)
+
+
+def test_dragging_zooms_to_a_range_that_the_url_keeps(browser, after_incident):
+    with tab(browser, after_incident[1]) as page:
+        page.goto("/")
+        log_in(page, PLAIN_PASSWORD, "admin")
+        chart = page.get_by_role("img", name="Lag of all groups")
+        expect(page.locator(".scale").nth(1)).to_have_text("5k2.5k0")
+        expect(page.locator(".axis").first.locator("span").nth(1)).to_have_text(re.compile(r"\d\d:\d\d"))
+        page.route(
+            "**/*",
+            lambda route: (
+                route.abort("connectionrefused") if route.request.resource_type == "fetch" else route.fallback()
+            ),
+        )
+        expect(page.locator("#stale")).to_be_visible()  # The charts now stay as they are.
+        times, box = [each[1] for each in read_moments(page, "Lag of all groups")], chart.bounding_box()
+        page.mouse.move(box["x"] + box["width"] / 2, box["y"] + 9)
+        page.mouse.down()
+        page.mouse.move(box["x"] - 20, box["y"] + 9)
+        page.mouse.up()
+        page.wait_for_url(re.compile(r"range=\d+-\d+$"))
+        page.unroute("**/*")
+        start_ms, end_ms = map(int, page.url.rpartition("=")[2].split("-"))
+        assert start_ms == times[0] and abs(end_ms - times[len(times) // 2]) <= 2000
+        page.get_by_role("link", name="Topics", exact=True).click()
+        page.wait_for_url(f"**/topics?range={start_ms}-{end_ms}")
+        assert [each[1] for each in read_moments(page, "Records written")] == list(range(start_ms, end_ms, 1000))
+        assert not faults(page)
+        page.get_by_role("link", name="Reset zoom").click()
+        page.wait_for_url("**/topics")
+        assert "No data in this range" in visit(page, "/topics?range=1000-2000")
 
 
 def test_a_restricted_user_sees_no_other_names_or_totals(browser, after_incident):

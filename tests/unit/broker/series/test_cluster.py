@@ -41,6 +41,27 @@ async def read(cluster, resolution, **options):
     )
 
 
+def test_an_outage_between_two_samples_shows_as_out_of_sync_replicas():
+    cluster = PowerCluster(3, {"barnabas.series.interval.ms": "40000"})
+
+    async def sleep_past_next_sample():
+        reply = (await read(cluster, 1, with_node=True)).replies[1]
+        await asyncio.sleep(reply.next_sample_in_ms / 1000 + 1)
+        series = await read(cluster, 1, with_node=True)
+        return sum(series.read_node(each, lambda node: node.replicas_out_of_sync)[-1].number for each in (1, 2))
+
+    async def test():
+        await cluster.write([b"x"])
+        assert await sleep_past_next_sample() == 0
+        await cluster.stop(cluster.machines[2])
+        await cluster.boot(3)
+        await cluster.until_healthy()
+        assert await sleep_past_next_sample() > 0
+        assert await sleep_past_next_sample() == 0
+
+    cluster.run(test)
+
+
 def test_moved_leaders_and_coordinators_count_nothing_twice():
     cluster = PowerCluster(3, {"barnabas.series.interval.ms": "2000", "barnabas.lag.sample.interval.ms": "500"})
 

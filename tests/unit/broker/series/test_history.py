@@ -10,10 +10,11 @@ from unittest.mock import patch
 import pytest
 
 from admin.series import Value
+from broker.series.frames import TOPIC_RULES
 from protocol.acls import ResourceType
 from protocol.extensions.series_call import GROUPS_MAX, MINUTES, POINTS_KEPT, QUARTERS, TOPICS_MAX
 from storage.files import DiskFile
-from tests.support.series_broker import MINUTE_MS, SeriesCluster
+from tests.support.series_broker import MINUTE_MS, START_MS, SeriesCluster
 
 pytestmark = pytest.mark.virtual_time
 
@@ -49,6 +50,7 @@ async def test_eight_days_add_up_outside_marked_gaps(tmp_path):
     for minute in range(8 * DAY):
         day, of_day = divmod(minute, DAY)
         victim = brokers[day % 3 + 1]
+        now = victim.wall_ms() // MINUTE_MS
         if of_day == 100:
             (victim.crash if day % 2 else victim.stop)()
             running.remove(victim.id)
@@ -56,12 +58,10 @@ async def test_eight_days_add_up_outside_marked_gaps(tmp_path):
             victim.start()
             running.add(victim.id)
         elif of_day in (400, 800) and day in (3, 7):
-            before = victim.wall_ms() // MINUTE_MS
             for each in brokers.values():
                 each.offset_ms += (60 if of_day == 400 else -30) * MINUTE_MS
             after = victim.wall_ms() // MINUTE_MS
-            disturbed.update(range(min(before, after), max(before, after)))
-        now = victim.wall_ms() // MINUTE_MS
+            disturbed.update(range(min(now, after) + 1, max(now, after) + 1))
         if 100 <= of_day <= 140:
             disturbed.add(now)
         leaders = [sorted(running)[(number + minute // 97) % len(running)] for number in range(3)]
@@ -110,6 +110,27 @@ async def test_a_leader_that_moves_between_the_samples_of_two_brokers_does_not_c
     cluster.topics["orders"].partitions[old - 1].leader = new
     await asyncio.sleep(130)
     assert cluster.read(count=4).sum_sizes() == [Value(200), None, None, Value(200)]
+
+
+@pytest.mark.parametrize("pause", ["process", "machine", "process, then stop"])
+async def test_records_from_before_a_pause_stay_in_their_minute(tmp_path, pause):
+    cluster = await start(tmp_path)
+    broker = cluster.brokers[1]
+    cluster.write("orders", 600)
+    if pause == "machine":  # The monotonic clock stands still while a machine is suspended.
+        broker.offset_ms += 250_000
+    else:
+        broker.pause(250)
+        await asyncio.sleep(249.9)
+    if pause.endswith("stop"):
+        broker.stop()
+        assert broker.history.find(MINUTES, START_MS // MINUTE_MS).topics.read_columns(TOPIC_RULES)[0][0] == 600
+        return
+    await asyncio.sleep(90)
+    series = cluster.read(count=6)
+    assert series.times_ms.start == START_MS
+    assert rates(series)[:4] == [Value(10), None, None, None]
+    assert series.list_recorded()[:4] == [True, False, False, False]
 
 
 async def test_a_broker_that_is_cut_off_reports_no_size_and_no_lag(tmp_path):
@@ -161,7 +182,6 @@ async def test_a_user_gets_only_what_the_user_may_describe(tmp_path):
     cluster.groups |= {"own": (1, 1, ["orders"]), "both": (1, 10, ["orders", "secret"]), "other": (1, 100, ["orders"])}
     await write_for(cluster, 1)
     cluster.delete("secret")
-    cluster.groups["both"] = 1, 10, ["orders"]
     await write_for(cluster, 1)
     allowed = {(ResourceType.TOPIC, "orders"), (ResourceType.GROUP, "own"), (ResourceType.GROUP, "both")}
     options = {"count": 2, "may_describe": lambda *asked: asked in allowed}
@@ -182,6 +202,34 @@ async def restart(broker, change=lambda data: data):
     await asyncio.sleep(0.1)
     Path(broker.path).write_bytes(change(Path(broker.path).read_bytes()))
     broker.start()
+
+
+@pytest.mark.parametrize("event", ["nothing", "restart before", "restart after", "clock steps back"])
+async def test_a_topic_that_a_group_no_longer_reads_hides_only_that_time(tmp_path, event):
+    cluster = await start(tmp_path)
+    broker = cluster.brokers[1]
+    cluster.groups["billing"] = 1, 5000, ["orders", "secret"]
+    await asyncio.sleep(20 * 60)
+    if event == "restart before":
+        await restart(broker)
+    elif event == "clock steps back":
+        broker.offset_ms -= 10 * MINUTE_MS
+    cluster.groups["billing"] = 1, 7, ["orders"]
+    await asyncio.sleep(30 * 60)
+    if event == "restart after":
+        await restart(broker)
+        await asyncio.sleep(5)
+    for resolution in POINTS_KEPT:
+        for name in ("billing", None):
+            series = cluster.read(resolution, name=name, may_describe=lambda _, name: name in ("orders", "billing"))
+            assert {each.number for each in series.sum_lags() if each} == {7}
+            assert series.find_peak_lags() == {"billing": Value(7, is_partial=True)}
+            reply = series.replies[1]
+            assert reply.withholds_groups and not reply.is_denied and not reply.has_reached_limit
+        assert cluster.read(resolution).find_peak_lags() == {"billing": Value(5000)}
+    cluster.groups["billing"] = 1, 9000, ["orders", "secret"]
+    await asyncio.sleep(60)
+    assert cluster.read(name="billing", may_describe=lambda _, name: name in ("orders", "billing")).replies[1].is_denied
 
 
 async def test_a_peak_that_a_lost_history_may_have_had_is_not_exact(tmp_path):
@@ -232,10 +280,9 @@ async def test_a_file_is_read_up_to_its_damage_and_then_works_again(tmp_path, ca
     await write_for(cluster, 2)
     await restart(cluster.brokers[1])
     await asyncio.sleep(5)
-    assert [each and each.number for each in rates(cluster.read(count=12))] == [1] * kept + [None] * (10 - kept) + [
-        1,
-        1,
-    ]
+    # A history that begins with the restart has its first 60 records in half a minute.
+    expected = [1] * kept + [None] * (10 - kept) + [1 if kept else pytest.approx(2, rel=0.01), 1]
+    assert [each and each.number for each in rates(cluster.read(count=12))] == expected
 
 
 async def test_points_wait_in_memory_while_the_disk_is_full(tmp_path, caplog):

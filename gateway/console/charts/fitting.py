@@ -1,0 +1,27 @@
+"""Chooses the time that a page's charts show, so that the data fills them. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from admin.series import ClusterSeries, Series
+from gateway.console.charts.drawing import Moment, Timeline
+
+
+def fit_timeline(series: ClusterSeries, lines: Collection[Series]) -> Timeline | None:
+    """Returns the last points of the series, or None if the history has not begun by their end.
+
+    It leaves out the time before the history began. It also leaves out the time before any of `lines` began, such as
+    that before a topic was created, but only if all brokers were recording. An outage is never left out.
+    """
+    facts = series.list_recorded(), series.list_missing_brokers(), series.list_down_brokers()
+    moments = [Moment(*each) for each in zip(series.times_ms, *facts, strict=True)]
+    start_ms = max(series.times_ms.start, series.first_start_ms or 0)
+    values = (index for line in lines for index, each in enumerate(line) if each)
+    for moment in moments[: min(values, default=0)]:
+        if moment.is_recorded and not (moment.missing_brokers or moment.down_brokers):
+            start_ms = max(start_ms, moment.at_ms + series.step_ms)
+    if not (shown := [each for each in moments if each.at_ms + series.step_ms > start_ms]):
+        return None
+    starts = [each for each in series.list_starts() if each[0] >= start_ms]
+    return Timeline(start_ms, series.times_ms.stop, shown, series.step_ms, starts)

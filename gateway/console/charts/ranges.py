@@ -1,0 +1,58 @@
+"""The time range of a page's charts, as the parameter `range` of its URL gives it. Pure."""
+
+from __future__ import annotations
+
+import re
+from typing import Final, NamedTuple
+
+from protocol.extensions.series_call import MINUTES, POINTS_KEPT, QUARTERS
+
+
+class TimeRange(NamedTuple):
+    resolution: int
+    points: int
+    """The number of points to read, up to the newest."""
+    window_ms: tuple[int, int] | None = None
+    """The part of them that the user has zoomed to."""
+
+
+class HistoryExtent(NamedTuple):
+    """How far the brokers' history reaches."""
+
+    samples: int
+    """The age of the oldest point, in samples."""
+    end_ms: int
+    interval_ms: int
+
+
+LIVE: Final = "live"
+ZOOMED: Final = "zoomed"
+RANGES: Final = {
+    "hour": TimeRange(MINUTES, 60),
+    "day": TimeRange(MINUTES, POINTS_KEPT[MINUTES]),
+    "week": TimeRange(QUARTERS, POINTS_KEPT[QUARTERS]),
+}
+SAMPLES_MIN: Final = 2
+_WINDOW: Final = re.compile(r"([0-9]{1,14})-([0-9]{1,14})")
+"""The start and the end of a zoomed range, in milliseconds since 1970."""
+
+
+def choose_range(text: str, extent: HistoryExtent | None, *, has_live: bool) -> tuple[str, TimeRange | None]:
+    """Returns the name of a range, and the points to read. The live range has none.
+
+    The default is a day, or less while the cluster is new. A range is read by the minute if those points cover it.
+    """
+    if extent is None or (has_live and text == LIVE):
+        return LIVE, None
+    if (found := _WINDOW.fullmatch(text)) and (start_ms := int(found[1])) < (end_ms := int(found[2])):
+        samples = min(extent.samples, -((start_ms - extent.end_ms) // extent.interval_ms))
+        return ZOOMED, RANGES[_name_covering(samples)]._replace(window_ms=(start_ms, end_ms))
+    if text not in RANGES:
+        if has_live and extent.samples < SAMPLES_MIN:
+            return LIVE, None
+        text = "hour" if _name_covering(extent.samples) == "hour" else "day"
+    return text, RANGES["day" if text == "week" and _name_covering(extent.samples) != "week" else text]
+
+
+def _name_covering(samples: int) -> str:
+    return next((name for name, each in RANGES.items() if samples <= each.points * each.resolution), "week")
