@@ -25,13 +25,20 @@ def choose_new_voter(machines: Mapping[int, Machine], voters: Collection[int], c
     return min((each for each in candidates if machines.get(each, each) not in taken), default=None)
 
 
-def describe_new_vote(node: int | None, hosts: Mapping[int, str | None], *, is_generated: bool) -> str:
-    """Returns the instruction that makes the node a voter; for None, a new machine."""
+def suggest_new_vote(node: int | None, hosts: Mapping[int, str | None], *, is_generated: bool) -> tuple[str, str]:
+    """Returns where to run which command to make the node a voter; for None, a new machine."""
     if not is_generated:
+        machine = "another machine" if node is None else f"the machine of node {node}"
         return (
-            f"start a controller on {'another machine' if node is None else f'the machine of node {node}'}, and run "
-            "`barnabas cluster add-controller --command-config FILE` there, with its own file"
+            f"on {machine}, once a controller runs there, with that controller's file",
+            "barnabas cluster add-controller --command-config FILE",
         )
     if node is None:
-        return "run `sudo barnabas join ID HOST --key cluster.key --vote` on a new machine"
-    return f"run `sudo barnabas join {node} {hosts.get(node) or 'HOST'} --vote` on the machine of node {node}"
+        return "on a new machine", "sudo barnabas join ID HOST --key cluster.key --vote"
+    return f"on the machine of node {node}", f"sudo barnabas join {node} {hosts.get(node) or 'HOST'} --vote"
+
+
+def describe_new_vote(node: int | None, hosts: Mapping[int, str | None], *, is_generated: bool) -> str:
+    """Returns that advice as part of a sentence."""
+    place, command = suggest_new_vote(node, hosts, is_generated=is_generated)
+    return f"run `{command}` {place}"

@@ -5,7 +5,8 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from typing import NamedTuple
+from contextvars import ContextVar
+from typing import Final, NamedTuple
 
 
 class _ConnectionOptions(NamedTuple):
@@ -19,6 +20,7 @@ class _ConnectionOptions(NamedTuple):
 
 
 _given = [_ConnectionOptions()]
+_of_viewer: Final[ContextVar[_ConnectionOptions | None]] = ContextVar("of_viewer", default=None)
 
 
 @contextmanager
@@ -41,6 +43,19 @@ def advising_for(
         _given.pop()
 
 
+@contextmanager
+def advising_viewer(bootstrap: str | None) -> Iterator[None]:
+    """Makes `command` name this address, or none, whichever address this process uses.
+
+    It is for the reader of a web page, who is on another machine. It affects only the current request.
+    """
+    token = _of_viewer.set(_ConnectionOptions(bootstrap))
+    try:
+        yield
+    finally:
+        _of_viewer.reset(token)
+
+
 def saved_connection() -> str | None:
     """Returns the description of the profile or administrator's file in use, for a prompt."""
     return _given[-1].saved_as
@@ -57,6 +72,8 @@ def command(*words: str, names: Sequence[str] = (), bootstrap: str | None = None
     `bootstrap` replaces the address that the user gave.
     """
     given = _given[-1]
+    if (of_viewer := _of_viewer.get()) is not None:
+        given, bootstrap = of_viewer, None
     # A saved connection applies by itself only to its own addresses.
     needs_file = given.command_config and (given.saved_as is None or bootstrap is not None)
     options = [
@@ -70,10 +87,10 @@ def command(*words: str, names: Sequence[str] = (), bootstrap: str | None = None
     ]
     looks_like_option = any(name.startswith("-") for name in names)
     line = [*words, *options, "--", *names] if looks_like_option else [*words, *names, *options]
-    return " ".join(map(_shell_quote, ["barnabas", *line]))
+    return " ".join(map(shell_quote, ["barnabas", *line]))
 
 
-def _shell_quote(word: str) -> str:
+def shell_quote(word: str) -> str:
     """Quotes a word for a shell. Control characters are escaped in the syntax of bash and zsh, so none is printed."""
     if word.isprintable():
         return shlex.quote(word)

@@ -131,20 +131,13 @@ def advertised_host(config: NodeConfig, listener: Endpoint) -> str | None:
     )
 
 
-def address_for_users(config: NodeConfig, listener: Endpoint) -> str:
-    """Returns the bootstrap address that the console shows, and puts into commands.
-
-    `listener` is the console's own. It is often the inter-broker listener, which a container does not publish. So an
-    advertised client listener with the same security protocol comes first.
-    """
-    fitting = [
-        each
-        for each in config.advertised_listeners
-        if each.security_protocol == listener.security_protocol and each.host and each.port
+def list_client_addresses(config: NodeConfig, protocol: str) -> list[tuple[str, int]]:
+    """Returns the advertised addresses for a security protocol. The inter-broker one is last: it is often internal."""
+    listeners = [
+        each for each in config.advertised_listeners if each.host and each.port and each.security_protocol == protocol
     ]
-    return min(
-        fitting, key=lambda each: each.listener_name == config.inter_broker_listener_name, default=listener
-    ).address
+    listeners.sort(key=lambda each: each.listener_name == config.inter_broker_listener_name)
+    return [(each.host or "", each.port) for each in listeners]
 
 
 def client_properties(config: NodeConfig, listener: Endpoint) -> dict[str, str]:

@@ -63,8 +63,10 @@ class LaunchSpec(msgspec.Struct):
     key: str
     advertised: list[tuple[str, int]] = []
     """The address that the node advertises for that client's listener."""
-    address_for_users: str = ""
-    """The bootstrap address to show to people, who may not reach that client's listener."""
+    client_addresses: list[tuple[str, int]] = []
+    """The advertised addresses of all listeners with that security protocol, the best for people first."""
+    is_generated: bool = False
+    """Whether `barnabas init` or `join` has set up the node."""
 
     @property
     def scheme(self) -> str:
@@ -111,7 +113,7 @@ def main() -> int:
         wait_for_end(services, key_stores=key_stores)
         _report(GATEWAY_STOPS)
 
-    with advising_for(next((each for each in specs if each.name == CONSOLE), specs[0]).address_for_users, None):
+    with advising_for(specs[0].client["bootstrap.servers"], None):
         serve(listeners, [service.close for service in services], until=until)
 
 
@@ -133,12 +135,13 @@ def _console(spec: LaunchSpec, registry: LaunchSpec | None) -> Service:
         settings_without_login(spec.client),
         is_read_only=spec.is_read_only,
         base_path=spec.base_path,
-        shown_address=spec.address_for_users,
         key=spec.key,
         names=[spec.host],
         has_logins=spec.client["security.protocol"] in OVER_SASL,
         registry_url=registry.url if registry else "",
         registry_access=access_of(_registry_client_properties(registry)),
+        advertised=[Address(*each) for each in spec.client_addresses],
+        has_saved_connection=spec.is_generated,
     )
     return Service(app)
 

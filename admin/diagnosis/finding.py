@@ -31,8 +31,9 @@ class Finding(NamedTuple):
     kind: Kind
     severity: Severity
     text: str
+    """What is wrong. It begins with an ordinary word, which displays can capitalize."""
     remedy: str
-    """The fix: where possible, a command or a configuration line to copy."""
+    """The fix, with commands and settings to copy on lines of their own (`remedy.py`)."""
     subject: str = ""
     """The node or other thing that it is about. Unlike the text, it stays the same while the problem lasts."""
     group: str | None = None
@@ -43,6 +44,10 @@ class Finding(NamedTuple):
     """Another kind of the same problem. If a stuck consumer dies, nothing has ended."""
     user: str | None = None
     """The user whose requests are refused."""
+    nodes: tuple[int, ...] = ()
+    """The nodes whose failure would explain it. `problems.py` groups findings by them."""
+    last_resort: str = ""
+    """The part of the remedy for the case that these nodes do not come back."""
 
     @property
     def key(self) -> FindingKey:

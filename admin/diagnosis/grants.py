@@ -11,6 +11,7 @@ from typing import Final, NamedTuple, Protocol
 from msgspec.structs import replace
 
 from admin.acl_syntax import kind_word, name_word, operation_word
+from admin.diagnosis.remedy import advise, join_steps
 from client.acls import Pattern
 from protocol.acls import WILDCARD, Operation, PatternType, ResourceType
 from protocol.extensions.refusals import NAME_CHARACTERS_MAX, Refusal, RefusalKey
@@ -61,8 +62,10 @@ def _suggest_for_names(denials: Sequence[Refusal], command: CommandFormatter) ->
         return "give the application a name that is short and printable, and does not end with *"
     writing, reading = (_build_commands(literal, role, command) for role in (_PRODUCER, _CONSUMER))
     if writing == reading:
-        return f"correct the application, or allow it: {writing}"
-    return f"correct the application, or allow it.\nIf it writes: {writing}\nIf it reads: {reading}"
+        return advise("correct the application, or allow it", writing)
+    return join_steps(
+        "correct the application, or allow it", advise("If it writes", writing), advise("If it reads", reading)
+    )
 
 
 def _is_literal(name: str) -> bool:

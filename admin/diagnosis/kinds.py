@@ -111,21 +111,21 @@ def _declare(
 
 
 OUTCOME_TEXTS: Final = {
-    Outcome.UNKNOWN_NAME: "its name does not resolve here",
-    Outcome.REFUSED: "nothing listens there",
-    Outcome.NO_ROUTE: "there is no route to it from here",
-    Outcome.TIMEOUT: "it does not answer: a firewall, or a host that is down",
+    Outcome.UNKNOWN_NAME: "the host name does not resolve on this machine",
+    Outcome.REFUSED: "nothing is listening on that port",
+    Outcome.NO_ROUTE: "there is no route to it from this machine",
+    Outcome.TIMEOUT: "the connection timed out, so the host is down or a firewall blocks the port",
     Outcome.SILENT: "it accepts connections but never responds",
-    Outcome.WANTS_TLS: "it speaks TLS, and this client does not",
-    Outcome.NO_TLS: "it does not speak TLS, and this client does",
-    Outcome.TLS_FAILS: "one side does not accept the other's certificate or TLS",
-    Outcome.WANTS_LOGIN: "it requires SASL, and this client has no credentials",
-    Outcome.NO_LOGIN: "it does not use SASL, and this client does",
+    Outcome.WANTS_TLS: "it requires TLS, but this client does not use it",
+    Outcome.NO_TLS: "it does not use TLS, but this client does",
+    Outcome.TLS_FAILS: "the TLS handshake failed",
+    Outcome.WANTS_LOGIN: "it requires SASL, but this client has no credentials",
+    Outcome.NO_LOGIN: "it does not use SASL, but this client does",
     Outcome.LOGIN_FAILS: "it rejects the credentials",
-    Outcome.CONTROLLER: "it is the listener of a controller, which is not for clients",
-    Outcome.HTTP: "it speaks HTTP: it is not a Kafka listener",
-    Outcome.NOT_KAFKA: "another program listens there, and not Kafka",
-    Outcome.OTHER_CLUSTER: "a broker of another cluster listens there",
+    Outcome.CONTROLLER: "it is a controller listener, which is not for clients",
+    Outcome.HTTP: "it is an HTTP server, not a Kafka listener",
+    Outcome.NOT_KAFKA: "the program on that port is not a Kafka broker",
+    Outcome.OTHER_CLUSTER: "the broker on that port belongs to another cluster",
 }
 
 
@@ -157,7 +157,7 @@ DISK_HANGS: Final = _declare(
     "disk-hangs",
     Area.DISKS,
     Urgency.CRITICAL,
-    "A write or sync [does not end](../internals/failover.md).",
+    "A write or sync [does not complete](../internals/failover.md).",
     impact=Impact.NODE_UNUSABLE,
     headline="the disk of {host} hangs",
     alerts="DiskHangs BrokerImpaired",
@@ -166,7 +166,7 @@ LOG_DIR_OFFLINE: Final = _declare(
     "log-dir-offline",
     Area.DISKS,
     Urgency.CRITICAL,
-    "A broker has given up a log directory.",
+    "A broker has taken a log directory offline.",
     impact=Impact.NODE_DEGRADED,
     headline="a disk of {host} has failed",
     alerts="OfflineLogDirectoryCount",
@@ -175,7 +175,7 @@ BROKER_FENCED: Final = _declare(
     "broker-fenced",
     Area.NODES,
     Urgency.WARNING,
-    "A broker is registered, and does not serve.",
+    "A registered broker is down, starting, or cannot reach the controller.",
     impact=Impact.NODE_UNUSABLE,
     headline="{host} is down",
     alerts="ScrapeProblem BrokerNotRunning",
@@ -206,7 +206,7 @@ LISTENER_LOGIN_FAILS: Final = _declare(
     "listener-login-fails",
     Area.CONNECTIONS,
     Urgency.CRITICAL,
-    "A client listener accepts connections, but a login breaks off or hangs.",
+    "A client listener accepts connections, but logins are interrupted or hang.",
     impact=Impact.NODE_UNUSABLE,
     headline="logins at {host} fail",
     why_no_alert="Only a client sees it.",
@@ -312,16 +312,16 @@ REGISTRY_FAILING: Final = _declare(
     "A node's schema registry is unreachable, or cannot start, log in, read its topic or elect a leader. The alert "
     "does not cover an unreachable one.",
     impact=Impact.APPLICATION,
-    headline="the schema registry of {host} fails",
+    headline="the schema registry of {host} is failing",
     alerts="SchemaRegistryFailing",
 )
 GATEWAY_SERVICE_MISSING: Final = _declare(
     "gateway-service-missing",
     Area.NODES,
     Urgency.WARNING,
-    "A node's console, schema registry or REST proxy does not run.",
+    "A node's console, schema registry or REST proxy is not running.",
     impact=Impact.APPLICATION,
-    headline="an HTTP service does not run",
+    headline="an HTTP service is not running",
 )
 
 # Problems of applications.
@@ -393,7 +393,7 @@ JOBS_FAILING: Final = _declare(
     "jobs-failing",
     Area.REFUSALS,
     Urgency.SENT_NOTE,
-    "A queue has given up several jobs in a row.",
+    "Several jobs of a queue have failed in a row.",
     impact=Impact.APPLICATION,
     headline="the jobs of a queue fail",
     alerts="RefusedOrDropped",
@@ -402,7 +402,7 @@ TRANSACTION_HANGS: Final = _declare(
     "transaction-hangs",
     Area.APPLICATIONS,
     Urgency.CRITICAL,
-    "A transaction is open, and its coordinator will never end it.",
+    "A transaction is open, and its coordinator will never complete it.",
     impact=Impact.APPLICATION,
     headline="a transaction blocks consumers",
 )
@@ -410,7 +410,7 @@ TRANSACTION_OVERDUE: Final = _declare(
     "transaction-overdue",
     Area.APPLICATIONS,
     Urgency.CRITICAL,
-    "A transaction has outlasted its timeout.",
+    "A transaction has exceeded its timeout.",
     impact=Impact.APPLICATION,
     headline="a transaction blocks consumers",
 )
@@ -435,9 +435,9 @@ GROUP_NOT_READY: Final = _declare(
     "group-not-ready",
     Area.APPLICATIONS,
     Urgency.WARNING,
-    "A streams group runs no task.",
+    "A streams group is not ready, so none of its tasks run.",
     impact=Impact.APPLICATION,
-    headline="a streams application does not run",
+    headline="a streams application is not running",
 )
 GROUP_STOPPED: Final = _declare(
     "group-stopped",
@@ -534,7 +534,7 @@ UNDER_REPLICATED: Final = _declare(
     "under-replicated",
     Area.PARTITIONS,
     Urgency.WARNING,
-    "A broker's replicas are missing or behind.",
+    "A broker's replicas are offline or out of sync.",
     impact=Impact.RISK,
     headline="replicas on {host} are behind",
     alerts="UnderReplicatedPartitions",
@@ -726,7 +726,7 @@ BROKERS_OF_TWO_RELEASES: Final = _declare(
     "brokers-of-two-releases", Area.NODES, Urgency.WARNING, "Only some brokers are [upgraded](../run/upgrade.md)."
 )
 UPGRADE_NOT_FINALIZED: Final = _declare(
-    "upgrade-not-finalized", Area.NODES, Urgency.WARNING, "All brokers are upgraded, and `cluster upgrade` has not run."
+    "upgrade-not-finalized", Area.NODES, Urgency.WARNING, "All brokers are upgraded, but `cluster upgrade` has not run."
 )
 CLOCKS_DIFFER: Final = _declare(
     "clocks-differ", Area.NODES, Urgency.WARNING, "A node's clock differs from that of the caller's machine."
@@ -760,7 +760,7 @@ REQUEST_MEMORY_SATURATED: Final = _declare(
     alerts="BrokerSaturated",
 )
 CONTROLLER_WITHOUT_VOTE: Final = _declare(
-    "controller-without-vote", Area.CONTROLLERS, Urgency.VARIES, "A controller runs, and has no vote."
+    "controller-without-vote", Area.CONTROLLERS, Urgency.VARIES, "A controller is running, but is not a voter."
 )
 LOG_NOT_COMPACTED: Final = _declare(
     "log-not-compacted", Area.DISKS, Urgency.WARNING, "A broker cannot compact a log.", alerts="UncleanablePartitions"

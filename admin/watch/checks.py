@@ -10,6 +10,7 @@ from admin.diagnosis.broker_clients import reachable
 from admin.diagnosis.finding import Finding, FindingKey, Severity, is_ignored
 from admin.diagnosis.findings import disk_forecast, findings, lag
 from admin.diagnosis.kinds import Urgency
+from admin.diagnosis.remedy import advise
 from admin.diagnosis.snapshot import Snapshot
 from admin.watch.effects import Situation, assess
 
@@ -53,7 +54,7 @@ def evaluate_snapshot(snapshot: Snapshot, ignored: Collection[str]) -> Check:
 
 def report_failure(cause: str) -> Check:
     """Returns the result of a check that has raised an exception."""
-    remedy = "run `barnabas doctor` with the watcher's options, and read the watcher's log"
+    remedy = advise("check the watcher's log, and run this with the watcher's options", "barnabas doctor")
     return Check(
         [Finding(kinds.CHECK_FAILED, Severity.CRITICAL, f"the cluster cannot be checked: {cause}", remedy)], None
     )

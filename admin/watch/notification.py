@@ -57,7 +57,7 @@ class Notification(NamedTuple):
             Event.STARTED: f"the watcher has started, and {result}",
             Event.PROBLEM: problems,
             Event.REMINDER: f"still {problems}",
-            Event.IMPROVED: f"{pluralize(len(self.ended), 'problem')} ended, {count:,} left",
+            Event.IMPROVED: f"{pluralize(len(self.ended), 'problem')} resolved, {count:,} left",
             Event.ALL_CLEAR: "all clear",
             Event.TEST: "this is a test, and alerts will arrive here",
         }[self.event]
@@ -94,7 +94,7 @@ class Notification(NamedTuple):
         for label, found in (
             (None, self.findings),
             ("not checked again", self.unchecked),
-            ("no longer true", self.ended),
+            ("resolved", self.ended),
         ):
             for each in found[:FINDINGS_MAX]:
                 yield ""

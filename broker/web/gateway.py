@@ -26,10 +26,10 @@ from common.backoff import Backoff
 from config.gateway import (
     REST_HTTPS_KEY,
     ServiceBinding,
-    address_for_users,
     advertised_host,
     client_properties,
     is_customized,
+    list_client_addresses,
     listener_for,
     protocols_of,
     service_bindings,
@@ -37,6 +37,7 @@ from config.gateway import (
 from config.listeners import Endpoint, HostPort
 from config.node_config import NodeConfig
 from config.services import APIS, CONSOLE, GATEWAY_STARTED, GATEWAY_STOPS, HEALTH_CHECK_FAILED, REGISTRY, REST
+from config.single_node import CLUSTER_ID_KEY
 from credentials.outgoing import PLAINTEXT
 from protocol.acls import Operation
 from protocol.extensions.client_access import RegistryStatus
@@ -158,12 +159,13 @@ class GatewayLauncher:
             "url": url,
             "host": (ip.is_unspecified and advertised_host(self._config, listener)) or binding.host,
             "client": client_properties(self._config, listener),
-            "address_for_users": address_for_users(self._config, listener),
             "advertised": [
                 (each.host, each.port)
                 for each in self._config.advertised_listeners
                 if each.listener_name == listener.listener_name and each.host
             ],
+            "client_addresses": list_client_addresses(self._config, listener.security_protocol),
+            "is_generated": CLUSTER_ID_KEY in self._config.original,
             "properties": binding.properties,
             "is_read_only": self._config.console_read_only,
             "base_path": self._config.console_base_path,

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import NamedTuple
 
+from admin.diagnosis.down_nodes import NodeStates, list_replica_holders
 from admin.diagnosis.rates import OffsetSample, Rates
 from admin.diagnosis.snapshot import Snapshot, Topic
 from gateway.console.charts.live_history import Point
@@ -68,6 +69,14 @@ class ClusterView:
         if self.sample.silent:
             return False  # Such a broker may coordinate groups that are not listed.
         return len(groups) == len(self.sample.states) and all(each.lag_is_whole for each in groups)
+
+    def count_nodes(self, checked: NodeStates) -> NodeStates:
+        """Returns the nodes that are up and down. A poll sees only unfenced brokers and the holders of replicas, so
+        dedicated controllers and other fenced brokers come from `checked`, the last result of `doctor`."""
+        listed = {each.id for each in self.snapshot.brokers}
+        brokers = listed | list_replica_holders(self.snapshot)
+        up = listed - self.sample.silent.keys() | checked.up - brokers
+        return NodeStates(frozenset(up), frozenset((brokers | checked.down) - up))
 
     def row_of(self, topic: Topic) -> TopicRow:
         partitions = [TopicPartition(topic.name, each.number) for each in topic.partitions]

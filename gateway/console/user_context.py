@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from starlette.requests import Request
 
+from client.addresses import Address
 from client.schemas.serde import Serde
 from gateway.console.charts.series_reader import SeriesReader
 from gateway.console.doctor import Doctor
 from gateway.console.poller import ClusterPoller
+from gateway.console.viewer_address import choose_viewer_address
 from gateway.http.clients import ClientPool
 
 USER_CONTEXT: Final = "barnabas.user_context"
@@ -31,13 +34,23 @@ class ConsoleConfig(NamedTuple):
     """The same for all users."""
 
     bootstrap: str
-    """The cluster's address for the console's users."""
+    """The address by which the console itself reaches the cluster."""
     is_read_only: bool = False
     has_sessions: bool = False
     """Whether users log in, and so can log out."""
     has_registry: bool = False
     base_path: str = ""
     """The prefix of all URLs, without a slash at its end."""
+    advertised: Sequence[Address] = ()
+    """The addresses for clients of the node that serves the console; empty for `barnabas console`."""
+    has_saved_connection: bool = False
+    """Whether commands find the cluster without options, as after `barnabas init`."""
+
+    def find_address(self, request: Request) -> str:
+        """Returns the cluster's address for the person who has sent a request."""
+        if not self.advertised:
+            return self.bootstrap
+        return str(choose_viewer_address(self.advertised, request.headers.get("host", "")))
 
 
 def user_context_of(request: Request) -> UserContext | None:

@@ -7,9 +7,11 @@ from typing import Final
 
 from admin.backup_status import OK, STARTING, BackupStatus, backup_status
 from admin.diagnosis import kinds
+from admin.diagnosis.down_nodes import find_node_states
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.findings.generated import CLUSTER_ID
+from admin.diagnosis.remedy import advise, join_steps
 from admin.diagnosis.snapshot import Snapshot
 from common.quantities import duration_text
 from protocol.extensions.backup_status import SHARED_DISK_KEY, BackupReason
@@ -25,8 +27,11 @@ _REMEDIES: Final = {
     "failing": "check the store, its credentials, the backup's secret and the brokers' logs; the backup continues "
     "by itself afterwards",
     "incomplete": "start the missing brokers, so that all partitions have a leader",
-    "damaged": "the cluster uploads again what the store has lost. For offsets that are damaged on a disk, let another "
-    "replica lead, or run `barnabas fsck LOG_DIR`. For tiered storage, run `barnabas topic verify`",
+    "damaged": join_steps(
+        "the cluster uploads again what the store has lost",
+        advise("For offsets that are damaged on a disk, let another replica lead, or run", "barnabas fsck LOG_DIR"),
+        advise("For tiered storage, run", "barnabas topic verify"),
+    ),
     "fenced": "another cluster owns this backup. Stop this one if it was replaced by a restore; otherwise give it a "
     "barnabas.backup.url of its own, unless the two share tiered segments",
     "unsupported": "a backup needs Barnabas on all brokers, and a store with conditional writes",
@@ -58,8 +63,12 @@ def _find_shared_disk(snapshot: Snapshot) -> Iterator[Finding]:
             Severity.NOTE,
             f"the backup at {sharing[0].configs.get(URL)} is on the same disk as the data of {places}: if that disk "
             "fails, both are lost",
-            "choose a bucket, or a folder that another machine serves: sudo barnabas init HOST --backup URL",
+            advise("back up to a bucket, or to a folder on another machine", "sudo barnabas init HOST --backup URL"),
         )
+
+
+def _lacks_leaders(status: BackupStatus) -> bool:
+    return status.state == "incomplete" and not status.reason.startswith(BackupReason.AWAITS_CHOSEN_RECORDS)
 
 
 def _choose_remedy(status: BackupStatus) -> str:
@@ -78,8 +87,10 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
             kinds.BACKUP_URLS_DIFFER,
             Severity.WARNING,
             f"the nodes have different backups, so none works reliably ({listed})",
-            "copy the key from the node on which the backup was last changed to each other node, and run there: "
-            "sudo barnabas join ID HOST --key cluster.key",
+            advise(
+                "copy the key from the node on which the backup was last changed to each other node, and run there",
+                "sudo barnabas join ID HOST --key cluster.key",
+            ),
         )
     status = status_of(snapshot)
     if status is None:
@@ -101,7 +112,9 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
     age = unknown if age_s is None else f"the backup is {age_text(snapshot)} old"
     reason = f": {status.reason}" if status.reason else ""
     if status.state in (OK, STARTING):
-        remedy = f"uploads may be slower than the producers; watch it: {suggest_command(snapshot, 'backup', 'status')}"
+        remedy = advise(
+            "check whether the uploads keep up with the producers", suggest_command(snapshot, "backup", "status")
+        )
         yield Finding(kinds.BACKUP_BEHIND, Severity.WARNING, f"{age}{reason}", remedy)
     else:
         yield Finding(
@@ -109,4 +122,5 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
             Severity.CRITICAL if is_late or status.state in ("fenced", "damaged") else Severity.WARNING,
             f"{age}, and its state is {status.state}{reason}",
             _choose_remedy(status),
+            nodes=tuple(sorted(find_node_states(snapshot).down)) if _lacks_leaders(status) else (),
         )

@@ -12,6 +12,7 @@ from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.findings.machines import list_hosts
+from admin.diagnosis.remedy import advise
 from admin.diagnosis.snapshot import Snapshot
 from common.quantities import count_text, size_text
 from protocol.ids import TopicPartition
@@ -36,8 +37,10 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
                 kinds.BROKER_CORDONED,
                 Severity.NOTE,
                 f"broker {broker} is cordoned and has no replicas, as after a decommission",
-                "stop and unregister it, or use it again: "
-                f"{suggest_command(snapshot, 'config', 'unset', 'broker', str(broker), 'cordoned.log.dirs')}",
+                advise(
+                    "stop and unregister it. Or, to use it again",
+                    suggest_command(snapshot, "config", "unset", "broker", str(broker), "cordoned.log.dirs"),
+                ),
             )
     usable = {broker: loads[broker] for broker, each in layout.brokers.items() if each.accepts_replicas}
     # Racks or a large partition may allow nothing better, which only a plan shows.
@@ -49,7 +52,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
                 kinds.CLUSTER_UNBALANCED,
                 Severity.NOTE,
                 "; ".join(solved),
-                f"see which replicas would move: {suggest_command(snapshot, 'cluster', 'rebalance', '--dry-run')}",
+                advise("preview a rebalance", suggest_command(snapshot, "cluster", "rebalance", "--dry-run")),
             )
 
 
@@ -64,7 +67,7 @@ def _problems(loads: dict[int, Load]) -> dict[str, tuple[float, str]]:
         mean, top = sum(values.values()) // len(values), max(values, key=values.__getitem__)
         if values[top] > ABOVE_MEAN * mean and values[top] - mean >= least:
             text, unit = (size_text, "") if key == "bytes" else (count_text, f" {key}")
-            found[key] = values[top], f"broker {top} has {text(values[top])}{unit}, and the mean is {text(mean)}"
+            found[key] = values[top], f"broker {top} has {text(values[top])}{unit}, but the average is {text(mean)}"
     return found
 
 

@@ -9,6 +9,7 @@ from typing import Final
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.remedy import advise, join_steps
 from admin.diagnosis.snapshot import Snapshot
 from client.addresses import Address
 from common.quantities import duration_text
@@ -16,7 +17,7 @@ from protocol.extensions.forecast_status import EXPIRES_SOON_MS
 
 _SAME_STORE: Final = "listener.name.LISTENER.ssl.keystore.location=SAME_PATH"
 _RENEW_CA: Final = "add a new CA to the trust stores of all nodes and clients, and then let it issue new certificates"
-_RENEW_CONTROLLER: Final = "write a new certificate over the key store of its controller listener; it needs no restart"
+_RENEW_CONTROLLER: Final = "replace the certificate in the key store of its controller listener; no restart is needed"
 
 
 def find(snapshot: Snapshot) -> Iterator[Finding]:
@@ -26,7 +27,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
     yield from _of_controllers(snapshot)
     for each in snapshot.own_certificates:
         if not each.is_authority and each.overdue_ms < snapshot.taken_ms:
-            remedy = "put a new certificate where ssl.keystore.location in the file of --command-config points"
+            remedy = "replace the certificate in the key store (ssl.keystore.location in the file of --command-config)"
             yield from _check(snapshot, each.expires_ms, "this client", remedy)
 
 
@@ -48,10 +49,14 @@ def _of_addresses(snapshot: Snapshot) -> Iterator[Finding]:
     for address, probe in {Address(each.host, each.port): each for each in probes}.items():
         expires_ms = probe.certificate_ends_ms
         if expires_ms is not None and expires_ms - probe.certificate_warning_ms < snapshot.taken_ms:
-            remedy = (
-                "put a new certificate where ssl.keystore.location of that broker points; in the secure Compose "
-                "cluster, `docker compose run --rm certificates` does that. Barnabas loads it within seconds. Apache "
-                f"Kafka also needs: {suggest_command(snapshot, 'config', 'set', 'broker', 'ID', _SAME_STORE)}"
+            remedy = join_steps(
+                "replace the certificate in that broker's key store (ssl.keystore.location). Barnabas loads it within "
+                "seconds",
+                advise("In the secure Compose cluster, this renews it", "docker compose run --rm certificates"),
+                advise(
+                    "Only Apache Kafka must also be told to reload it",
+                    suggest_command(snapshot, "config", "set", "broker", "ID", _SAME_STORE),
+                ),
             )
             yield from _check(snapshot, expires_ms, str(address), remedy)
 
@@ -64,7 +69,7 @@ def _of_other_listeners(snapshot: Snapshot) -> Iterator[Finding]:
             if not each.is_authority and each.expires_ms != probed_ms and each.overdue_ms < snapshot.taken_ms:
                 listeners[each.expires_ms].append(each.listener)
         for expires_ms, names in listeners.items():
-            remedy = "write a new certificate over the key store of that listener; it needs no restart"
+            remedy = "replace the certificate in the key store of that listener; no restart is needed"
             yield from _check(snapshot, expires_ms, f"listener {some(names)} of broker {broker.id}", remedy)
 
 

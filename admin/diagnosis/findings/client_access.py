@@ -8,14 +8,16 @@ from typing import Final
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.node_health import find_closed_ports
+from admin.diagnosis.remedy import advise, join_steps
 from admin.diagnosis.snapshot import AccessOutcome, AccessProbe, Broker, Snapshot
 from admin.revocation import ADMIN_USER, REGISTRY_USER
 from client.addresses import Address
 from protocol.extensions.client_access import CLIENTS_LISTENER
 
-_READ_LOG: Final = "read the node's log on {host} (`sudo journalctl -u barnabas`, or node.log in the folder of --dir)"
+_READ_LOG: Final = "check the node's log on {host} (with --dir, it is node.log in that folder)"
+_JOURNAL: Final = "sudo journalctl -u barnabas"
 _WITHOUT_LOGIN: Final = {
-    AccessOutcome.PASSWORD_REFUSED: f"the password of {ADMIN_USER} is refused",
+    AccessOutcome.PASSWORD_REFUSED: f"the password of {ADMIN_USER} is rejected",
     AccessOutcome.NO_PASSWORD: f"this command does not have the password of {ADMIN_USER}",
 }
 
@@ -32,8 +34,8 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
             yield Finding(
                 kinds.ACCESS_NOT_CHECKED,
                 Severity.NOTE,
-                f"logins at node {some(nodes)} are not checked, only the port and the certificate: {reason}",
-                f"put basic.auth.user.info={ADMIN_USER}:PASSWORD, with the present password, into admin.properties or "
+                f"logins at node {some(nodes)} were not checked, only the port and the certificate: {reason}",
+                f"put basic.auth.user.info={ADMIN_USER}:PASSWORD, with the current password, into admin.properties or "
                 "the file of --command-config",
             )
 
@@ -42,7 +44,7 @@ def _of_listener(probe: AccessProbe, broker: Broker, snapshot: Snapshot) -> Iter
     name = f"{Address(probe.host, probe.port)}, the client listener of node {broker.id}"
     subject = f"{broker.id}:{CLIENTS_LISTENER}"
     if probe.outcome is AccessOutcome.SKIPPED:
-        text = f"the client listener of node {broker.id} is not checked: {probe.error}"
+        text = f"the client listener of node {broker.id} was not checked: {probe.error}"
         yield Finding(kinds.ACCESS_NOT_CHECKED, Severity.NOTE, text, "try it with an application's settings", subject)
     elif probe.outcome is AccessOutcome.UNREACHABLE:
         yield from _of_closed_port(probe, broker, snapshot, name, subject)
@@ -53,17 +55,23 @@ def _of_listener(probe: AccessProbe, broker: Broker, snapshot: Snapshot) -> Iter
             kinds.LISTENER_CERTIFICATE_INVALID,
             Severity.CRITICAL,
             f"applications cannot use {name}: {probe.error}",
-            f"on {broker.host}, the file of listener.name.clients.ssl.keystore.location needs a valid certificate for "
-            f"{probe.host} with its whole chain, and that of listener.name.clients.ssl.truststore.location its CA. "
-            "Then run there: sudo barnabas service restart",
+            advise(
+                f"on {broker.host}, put a valid certificate for {probe.host} with its whole chain into the file of "
+                "listener.name.clients.ssl.keystore.location, and its CA into that of "
+                "listener.name.clients.ssl.truststore.location. Then run there",
+                "sudo barnabas service restart",
+            ),
             subject,
         )
     elif probe.has_failed:
         yield Finding(
             kinds.LISTENER_LOGIN_FAILS,
             Severity.CRITICAL,
-            f"a login fails at {name}: {probe.error}",
-            f"{_READ_LOG.format(host=broker.host)}, and check its limits of connections and any proxy in front of it",
+            f"logins fail at {name}: {probe.error}",
+            join_steps(
+                advise(_READ_LOG.format(host=broker.host), _JOURNAL),
+                "Also check its connection limits, and any proxy in front of it",
+            ),
             subject,
         )
 
@@ -95,9 +103,10 @@ def _of_registry(probe: AccessProbe, broker: Broker) -> Finding:
     name = f"{Address(probe.host, probe.port)}, the schema registry of node {broker.id}"
     if not probe.is_conclusive:
         return _describe_unchecked(probe, name)
-    remedy = (
-        f"{_READ_LOG.format(host=broker.host)}. Repeating the first machine's `init` restores the registry's ACLs. If "
-        f"its user {REGISTRY_USER} was deleted or has another password: sudo barnabas replace-key"
+    remedy = join_steps(
+        advise(_READ_LOG.format(host=broker.host), _JOURNAL),
+        "If the registry's ACLs are missing, repeat `init` on the first machine",
+        advise(f"If its user {REGISTRY_USER} was deleted or has another password", "sudo barnabas replace-key"),
     )
     if probe.outcome is AccessOutcome.UNREACHABLE:
         remedy = _advise_on_port(probe)
@@ -111,10 +120,10 @@ def _of_registry(probe: AccessProbe, broker: Broker) -> Finding:
 
 
 def _describe_unchecked(probe: AccessProbe, name: str) -> Finding:
-    text = f"{name}, is not checked from this machine: {probe.error}"
-    remedy = f"nothing, if only applications can use that address. Otherwise {_advise_on_port(probe)}"
+    text = f"cannot check {name}, from this machine: {probe.error}"
+    remedy = f"no action is needed if only applications can use that address. Otherwise {_advise_on_port(probe)}"
     return Finding(kinds.ACCESS_NOT_CHECKED, Severity.NOTE, text, remedy, name)
 
 
 def _advise_on_port(probe: AccessProbe) -> str:
-    return f"open port {probe.port} in the firewall of {probe.host}, and see whether that name leads to the node"
+    return f"open port {probe.port} in the firewall of {probe.host}, and check that this name resolves to the node"

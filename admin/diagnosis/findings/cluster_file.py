@@ -8,6 +8,7 @@ from typing import Final
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.remedy import advise
 from admin.diagnosis.snapshot import Snapshot
 from protocol.extensions.apply_status import ApplyState, ApplyStatus
 
@@ -15,8 +16,8 @@ PENDING_MS: Final = 120_000
 """A file is pending for a moment at each start, and between an edit and `barnabas apply`."""
 _REMEDIES: Final = {
     ApplyState.APPLIED: "if this cluster needs them, set authorizer.class.name, and apply it again",
-    ApplyState.PENDING: "see what is missing, and apply it",
-    ApplyState.WITHHELD: "take these changes out of the file, or make them",
+    ApplyState.PENDING: "review the missing changes, and apply them",
+    ApplyState.WITHHELD: "remove these changes from the file, or apply them yourself",
     ApplyState.FAILED: "correct the file, and apply it",
 }
 
@@ -33,5 +34,5 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
             Severity.NOTE if is_recent or state is ApplyState.APPLIED else Severity.WARNING,
             f"the cluster file of broker {some(each.broker for each in statuses)} {state.phrase}: "
             f"{reason or 'its log has the reason'}",
-            f"{_REMEDIES[state]}: {suggest_command(snapshot, 'apply', names=[statuses[0].file or 'FILE'])}",
+            advise(_REMEDIES[state], suggest_command(snapshot, "apply", names=[statuses[0].file or "FILE"])),
         )

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.remedy import advise, join_steps
 from admin.diagnosis.snapshot import Snapshot
 from admin.replica_sides import ENDING_ADVICE, Reports, describe_brokers, describe_ending, find_ending, group_reports
 from protocol.extensions.node_status import DIFFERENCES
@@ -24,7 +25,9 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
         yield _describe_sides(snapshot, reports)
     elif ending := find_ending(rows):
         name, *others = ending
-        text = describe_ending(name, ending[name]) + (f". The same holds for {some(others)}" if others else "")
+        text = f"partition {describe_ending(name, ending[name])}" + (
+            f". The same holds for {some(others)}" if others else ""
+        )
         yield Finding(kinds.SAFEGUARDS[Reason.REPLICAS_DIFFER], Severity.CRITICAL, text, ENDING_ADVICE)
 
 
@@ -33,20 +36,22 @@ def _describe_sides(snapshot: Snapshot, reports: Reports) -> Finding:
     first = reports[name][0]
     sides = sorted(first.sides)
     records = ", another on ".join(map(describe_brokers, sides))
-    text = f"{name} has different records at offset {first.offset}: one on {records}"
+    text = f"partition {name} has different records at offset {first.offset}: one on {records}"
     argument = f"{name.topic}:{name.partition}"
     show = suggest_command(snapshot, "cluster", "differences", names=(argument,))
-    choices = "; ".join(
-        f"for {describe_brokers(side)}, "
-        f"`{suggest_command(snapshot, 'cluster', 'keep-replica', names=(str(side[0]), argument))}`"
-        for side in sides
-    )
-    remedy = (
-        f"look at the records: `{show}`. The side with more brokers may be the wrong one. Then keep one side, which "
-        f"sets the other logs aside: {choices}"
+    remedy = join_steps(
+        advise("compare the records. The side with more brokers may be the wrong one", show),
+        "Then keep one side, which sets the other logs aside",
+        *(
+            advise(
+                f"To keep those of {describe_brokers(side)}",
+                suggest_command(snapshot, "cluster", "keep-replica", names=(str(side[0]), argument)),
+            )
+            for side in sides
+        ),
     )
     if others:
         text += f". Replicas also differ in {some(others)}"
-        remedy += f". Without {argument}, the commands apply to all these partitions"
+        remedy += f"\nWithout {argument}, the commands apply to all these partitions"
     text += ". Compaction and tiering wait for your choice, so such a log grows on the disks meanwhile"
     return Finding(kinds.SAFEGUARDS[Reason.REPLICAS_DIFFER], Severity.CRITICAL, text, remedy)

@@ -8,6 +8,7 @@ from typing import Final
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, FindingKey, Severity
 from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.remedy import advise
 from admin.diagnosis.snapshot import Broker, Snapshot
 from common.quantities import duration_text
 
@@ -21,10 +22,12 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
                 yield Finding(
                     kinds.DISK_FILLING,
                     Severity.NOTE,
-                    f"the disk of {path} on broker {broker.id} will be full in {duration_text(round(left_s))}, if it "
-                    "keeps filling as in the last day",
-                    "enlarge the disk, or keep less of a large topic: "
-                    f"{suggest_command(snapshot, 'config', 'set', 'topic', 'TOPIC', 'retention.ms=86400000')}",
+                    f"the disk of {path} on broker {broker.id} will be full in {duration_text(round(left_s))}, at "
+                    "the rate of the last day",
+                    advise(
+                        "enlarge the disk, or lower the retention of a large topic",
+                        suggest_command(snapshot, "config", "set", "topic", "TOPIC", "retention.ms=86400000"),
+                    ),
                     _subject(broker, path),
                 )
 

@@ -8,6 +8,7 @@ from typing import Final
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, FindingKey, Severity
 from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.remedy import advise, join_steps
 from admin.diagnosis.snapshot import Snapshot
 from client.time_lag import age_text
 from common.quantities import duration_text
@@ -21,12 +22,15 @@ _FIND_CONSUMER: Final = (
 )
 _TEXTS: Final = {
     BacklogKind.STUCK: ("is stuck", _FIND_CONSUMER),
-    BacklogKind.STOPPED: ("has stopped reading", "start its application, or see in its log why it crashes or hangs"),
+    BacklogKind.STOPPED: ("has stopped reading", "start its application, or check its log for a crash or a hang"),
     BacklogKind.WITHOUT_COMMIT: ("has never committed an offset in a partition", _FIND_CONSUMER),
-    BacklogKind.TOO_SLOW: ("reads too slowly", "add consumers, or make them faster"),
-    BacklogKind.BLOCKED: ("waits for an open transaction", "restart the producer of that transaction, or abort it"),
-    BacklogKind.QUEUE_STOPPED: ("completes no jobs", "start its workers, or see in their logs why they fail or hang"),
-    BacklogKind.QUEUE_TOO_SLOW: ("completes its jobs too slowly", "add workers, or make them faster"),
+    BacklogKind.TOO_SLOW: ("is reading too slowly", "add consumers, or make them faster"),
+    BacklogKind.BLOCKED: ("is blocked by an open transaction", "restart the producer of that transaction, or abort it"),
+    BacklogKind.QUEUE_STOPPED: (
+        "is not completing any jobs",
+        "start its workers, or check their logs for failures or hangs",
+    ),
+    BacklogKind.QUEUE_TOO_SLOW: ("is completing its jobs too slowly", "add workers, or make them faster"),
 }
 _OF_QUEUES: Final = (BacklogKind.QUEUE_STOPPED, BacklogKind.QUEUE_TOO_SLOW)
 
@@ -41,7 +45,9 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
                 Severity.NOTE,
                 f"the group {each.group} is stuck: it has members and unread records, and its offset in {each.slowest} "
                 f"has not moved for {age_text(each.total.moved)}",
-                f"{_FIND_CONSUMER}: {suggest_command(snapshot, 'explain', 'group', names=[each.group])}",
+                advise(
+                    f"{_FIND_CONSUMER}. For details", suggest_command(snapshot, "explain", "group", names=[each.group])
+                ),
                 group=each.group,
             )
         if each.total.retention_used >= RETENTION_USED:
@@ -49,10 +55,13 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
             yield Finding(
                 kinds.GROUP_NEAR_RETENTION,
                 Severity.NOTE,
-                f"the group {each.group} may lose records: its unread ones in {each.expiring} have used "
+                f"the group {each.group} may lose records: its unread records in {each.expiring} have used "
                 f"{each.total.retention_used:.0%} of their retention",
-                "add or repair consumers, and raise retention.ms or retention.bytes meanwhile: "
-                f"{suggest_command(snapshot, 'config', 'get', 'topic', names=[topic])}",
+                advise(
+                    "add or repair consumers, and meanwhile raise the topic's retention.ms or retention.bytes. To see "
+                    "the current values",
+                    suggest_command(snapshot, "config", "get", "topic", names=[topic]),
+                ),
                 group=each.group,
             )
         if each.unmeasured is not None:
@@ -61,8 +70,10 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
                 Severity.NOTE,
                 f"the progress of the group {each.group} could not be checked: its coordinator cannot read "
                 f"{each.unmeasured}",
-                "the partition needs a leader, and brokers need the permission to describe all topics: "
-                f"{suggest_command(snapshot, 'explain', 'partition', names=[each.unmeasured])}",
+                advise(
+                    "check that the partition has a leader, and that the brokers may describe all topics. For details",
+                    suggest_command(snapshot, "explain", "partition", names=[each.unmeasured]),
+                ),
                 group=each.group,
             )
 
@@ -72,17 +83,17 @@ def _describe_backlog(backlog: Backlog, snapshot: Snapshot) -> Finding:
     partition = f"{backlog.topic}-{backlog.partition}"
     thing, name = ("partition", partition) if backlog.kind is BacklogKind.BLOCKED else ("group", backlog.group)
     turn_off = suggest_command(snapshot, "config", "set", "group", names=[backlog.group, f"{LIMIT_KEY}=-1"])
-    remedies = [f"{advice}: {suggest_command(snapshot, 'explain', thing, names=[name])}"]
+    remedies = [advise(f"{advice}. For details", suggest_command(snapshot, "explain", thing, names=[name]))]
     if backlog.kind is BacklogKind.STOPPED:  # Without members, nothing shows which topics the group still wants.
         delete = suggest_command(snapshot, "group", "delete-offsets", f"--topic={backlog.topic}", names=[backlog.group])
-        remedies.append(f"If it will never read {backlog.topic} again: {delete}")
-    remedies.append(f"If the wait is intended, set a higher limit in milliseconds, or none: {turn_off}")
+        remedies.append(advise(f"If it will never read {backlog.topic} again", delete))
+    remedies.append(advise("If the wait is intended, set a higher limit in milliseconds, or -1 for none", turn_off))
     return Finding(
         kinds.find_kind(backlog.kind, like=kinds.GROUP_STUCK),
         Severity.NOTE,
         f"the {'queue' if backlog.kind in _OF_QUEUES else 'group'} {backlog.group} {state}: records in {partition} "
         f"have waited for {duration_text(int(backlog.waited_s))}, and its limit is {duration_text(backlog.limit_s)}",
-        "\n".join(remedies),
+        join_steps(*remedies),
         group=backlog.group,
         tracked_as=kinds.GROUP_STUCK,
     )

@@ -13,8 +13,9 @@ from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.findings.generated import is_generated
 from admin.diagnosis.findings.quorum import has_unused_votes
+from admin.diagnosis.remedy import advise, join_steps
 from admin.diagnosis.snapshot import Quorum, Snapshot, Topic
-from admin.vote_advice import VOTERS_FOR_ONE_FAILURE, choose_new_voter, describe_new_vote, find_critical_machines
+from admin.vote_advice import VOTERS_FOR_ONE_FAILURE, choose_new_voter, find_critical_machines, suggest_new_vote
 from client.availability.rules import Allowances, PartitionState, find_obstacles
 from client.broker_hosts import complete_hosts
 from common.machines import Machine, find_machines, group_by_machine
@@ -96,8 +97,8 @@ def _find_replicas(snapshot: Snapshot) -> Iterator[Finding]:
 
 def _describe_spreading(snapshot: Snapshot, machines: Mapping[int, Machine], replicas: int) -> str:
     usable = {machines[each.id] for each in snapshot.brokers if not each.is_cordoned}
-    first = f"add a machine, because only {len(usable)} take replicas. Then " if len(usable) < replicas else ""
-    return f"{first}spread the replicas: {suggest_command(snapshot, 'cluster', 'rebalance')}"
+    first = f"add a machine, because only {len(usable)} can hold replicas. Then " if len(usable) < replicas else ""
+    return advise(f"{first}spread the replicas", suggest_command(snapshot, "cluster", "rebalance"))
 
 
 def _find_voters(snapshot: Snapshot, quorum: Quorum) -> Iterator[Finding]:
@@ -123,16 +124,18 @@ def _find_voters(snapshot: Snapshot, quorum: Quorum) -> Iterator[Finding]:
 def _describe_new_voter(snapshot: Snapshot, machines: Mapping[int, Machine], voters: list[int]) -> str:
     candidates = (each.id for each in snapshot.brokers if not (each.is_fenced or each.is_cordoned))
     node = choose_new_voter(machines, voters, candidates)
-    remedy = describe_new_vote(node, list_hosts(snapshot), is_generated=is_generated(snapshot))
+    place, add = suggest_new_vote(node, list_hosts(snapshot), is_generated=is_generated(snapshot))
+    steps = [(f"add a voter {place}", add)]
     groups = group_by_machine({each: machines.get(each, each) for each in voters})
     if surplus := [each for own in groups.values() for each in own[1:]]:
-        removal = f"run `{suggest_command(snapshot, 'cluster', 'remove-controller', str(surplus[-1]))}`"
-        remedy = removal if len(groups) >= VOTERS_FOR_ONE_FAILURE else f"{remedy}. Then {removal}"
-    if len(groups) == 1:
-        remedy += ". Repeat that for a third machine"
+        removal = suggest_command(snapshot, "cluster", "remove-controller", str(surplus[-1]))
+        if len(groups) >= VOTERS_FOR_ONE_FAILURE:
+            steps.clear()
+        steps.append(("remove a voter that shares its machine", removal))
     if snapshot.finalized and not snapshot.finalized.get(KRAFT_VERSION):
         upgrade = suggest_command(snapshot, "cluster", "upgrade", f"{KRAFT_VERSION}=1")
-        remedy = (
-            f"let the voters change with `{upgrade}` (see other-setups/setup-by-hand.md in the manual). Then {remedy}"
-        )
-    return remedy
+        steps.insert(0, ("allow the voters to change (see other-setups/setup-by-hand.md in the manual)", upgrade))
+    return join_steps(
+        *(advise(f"Then {text}" if number else text, line) for number, (text, line) in enumerate(steps)),
+        "Repeat that for a third machine" if len(groups) == 1 else "",
+    )

@@ -7,6 +7,7 @@ from typing import Final
 
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
+from admin.diagnosis.remedy import advise, join_steps
 from admin.diagnosis.snapshot import Broker, Outcome, Snapshot
 from client.node_health import UnreachableListener, find_unreachable
 from common.quantities import duration_text
@@ -54,17 +55,22 @@ def _of_disk(disk: DiskHealth, broker: Broker, snapshot: Snapshot) -> Iterator[F
             Severity.CRITICAL,
             f"{name} hangs: a write or sync has been running for {duration_text(disk.pending_ms // 1000)}"
             f"{_describe_handover(broker.id, snapshot)}",
-            f"look for the cause on {broker.host} with `dmesg`, and in the volume's status at its provider. If the "
-            "disk stays so, restart or replace the machine",
+            join_steps(
+                advise(f"check the volume's status at its provider, and the kernel's log on {broker.host}", "dmesg"),
+                "If the disk does not recover, restart or replace the machine",
+            ),
             subject,
+            nodes=(broker.id,),
         )
     elif disk.median_sync_ms >= SLOW_SYNC_MS:
         yield Finding(
             kinds.DISK_SLOW,
             Severity.WARNING,
             f"{name} is slow: its syncs take {disk.median_sync_ms / 1000:.1f} s, and synced writes wait for them",
-            f"see on {broker.host} whether another program uses the disk, or the volume has reached its limit: "
-            "iostat -x 5",
+            advise(
+                f"check on {broker.host} whether another program is using the disk, or the volume is at its I/O limit",
+                "iostat -x 5",
+            ),
             subject,
         )
 
@@ -73,22 +79,22 @@ def _of_listener(found: UnreachableListener, snapshot: Snapshot) -> Finding:
     listener = found.listener
     text = f"{found}, the listener {listener.name} of node {listener.node}"
     remedy = (
-        f"open port {listener.port} in the firewall of {listener.host} and in those between the machines, and see "
-        "whether that machine is up and the others resolve its name"
+        f"open port {listener.port} in the firewall of {listener.host} and in those between the machines. Also "
+        "check that the node is up, and that the others can resolve its name"
     )
     if _is_reached_by_any(listener, snapshot):
         hosts = some([each.host for each in snapshot.brokers if each.id in found.witnesses])
         remedy = (
-            f"another node reaches it, so see whether {hosts} resolves that name, and whether a firewall blocks its "
-            f"connections to port {listener.port}"
+            f"another node reaches it, so check whether {hosts} can resolve that name, and whether a firewall blocks "
+            f"its connections to port {listener.port}"
         )
     subject = f"{listener.node}:{listener.name}"
     if not listener.should_be_reachable:
-        remedy = f"nothing, if only applications may use that port. Otherwise {remedy}"
+        remedy = f"no action is needed if only applications may use that port. Otherwise {remedy}"
         return Finding(kinds.LISTENER_NEVER_REACHED, Severity.NOTE, text, remedy, subject)
     if listener.name in find_listeners_lost_by_all(each.health.report for each in snapshot.brokers):
         remedy += (
-            ". All nodes have lost that port alike: if it now admits only applications on purpose, restart the nodes "
+            ". That port is unreachable on all nodes: if it now admits only applications on purpose, restart the nodes "
             "one at a time, and they no longer expect to reach it"
         )
     text += _CONSEQUENCES.get(listener.role, "") + _describe_handover(listener.node, snapshot)
@@ -103,4 +109,4 @@ def _is_reached_by_any(listener: ListenerHealth, snapshot: Snapshot) -> bool:
 
 def _describe_handover(node: int, snapshot: Snapshot) -> str:
     impaired = {each.health.impairment.node for each in snapshot.brokers if each.health.impairment is not None}
-    return "; other replicas lead in its place where they can" if node in impaired else ""
+    return "; leadership has moved to other replicas where possible" if node in impaired else ""

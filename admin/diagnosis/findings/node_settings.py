@@ -8,6 +8,7 @@ from typing import Final
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity
 from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.remedy import advise
 from admin.diagnosis.snapshot import Broker, Snapshot
 from config.definition import ConfigError
 from config.keys import BROKER_KEYS
@@ -35,8 +36,10 @@ def _find_hold(snapshot: Snapshot) -> Iterator[Finding]:
             Severity.NOTE,
             "retention is on hold, because the settings of the restored or adopted data are unknown: topics without a "
             "retention.ms of their own keep all records, and can fill the disk",
-            "choose how long they keep records, such as 7d, or -1 for forever. Older records are then deleted: "
-            f"{suggest_command(snapshot, 'config', 'set', 'cluster', f'{RETENTION_MS}=TIME')}",
+            advise(
+                "choose how long they keep records, such as 7d, or -1 for forever. Older records are then deleted",
+                suggest_command(snapshot, "config", "set", "cluster", f"{RETENTION_MS}=TIME"),
+            ),
         )
 
 
@@ -47,9 +50,9 @@ def _find_difference(snapshot: Snapshot, key: str, kind: kinds.Kind, consequence
         return
     remedy = "put the same value into server.properties of each node, and restart the ones that change"
     if not BROKER_KEYS[key].is_read_only:
-        remedy += (
-            ". Or set it for all nodes, except those with a value from `config set broker`: "
-            f"{suggest_command(snapshot, 'config', 'set', 'cluster', f'{key}=VALUE')}"
+        remedy = advise(
+            f"{remedy}. Or set it for all nodes, except those with a value from `config set broker`",
+            suggest_command(snapshot, "config", "set", "cluster", f"{key}=VALUE"),
         )
     listed = "; ".join(f"node {each.id}: {_format_setting(each, key)}" for each in brokers)
     yield Finding(kind, Severity.WARNING, f"the nodes' settings differ, so {consequence} ({listed})", remedy, key)

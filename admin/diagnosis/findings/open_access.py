@@ -7,14 +7,19 @@ from typing import Final
 
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity
+from admin.diagnosis.remedy import advise, join_steps
 from admin.diagnosis.snapshot import OpenAccess, Snapshot
 from common.listing import some_of
 from config import authorizer
 
+_RESTART: Final = "sudo barnabas service restart"
 _TEXTS: Final = {
     OpenAccess.WITHOUT_ACL: (
         f"has {authorizer.ALLOW_EVERYONE}=true, so every user can use and delete all topics and groups without an ACL",
-        "give the applications their ACLs with `barnabas acl allow USER OPERATIONS topic NAME`. Then remove that line",
+        join_steps(
+            advise("give the applications their ACLs", "barnabas acl allow USER OPERATIONS topic NAME"),
+            "Then remove that line",
+        ),
     ),
     OpenAccess.NO_AUTHORIZER: (
         f"has no {authorizer.CLASS}, so every user can do everything",
@@ -35,6 +40,6 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
                 kinds.ACCESS_OPEN,
                 Severity.NOTE,
                 f"node {some_of(nodes)} {text}",
-                f"{remedy} in server.properties of each such node, and run there: sudo barnabas service restart",
+                f"{remedy} {advise('in server.properties of each such node, and run there', _RESTART)}",
                 cause.value,
             )

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from typing import Final
@@ -15,9 +14,11 @@ from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.findings.generated import is_generated
 from admin.diagnosis.grants import CommandFormatter, is_of_registry, name_resource, suggest_grants
+from admin.diagnosis.remedy import advise, join_steps
 from admin.diagnosis.snapshot import Broker, Snapshot
 from admin.generated_passwords import is_generated_password
 from admin.revocation import ADMIN_USER, REGISTRY_USER
+from client.advice import shell_quote
 from common.quantities import duration_text, pluralize
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
@@ -57,7 +58,7 @@ _INVALID_REQUESTS: Final = {
     ),
 }
 """The text and the remedy for each error."""
-_OTHER_INVALID_REQUEST: Final = ("a client's requests fail with {error}", "see in the applications' logs why")
+_OTHER_INVALID_REQUEST: Final = ("a client's requests fail with {error}", "check the applications' logs for the cause")
 
 
 def find(snapshot: Snapshot) -> Iterator[Finding]:
@@ -77,7 +78,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
             kinds.REFUSALS_HIDDEN,
             Severity.NOTE,
             "refused requests, dropped records and crashes are not checked, because only administrators may see them",
-            "ask as a user who may alter the cluster (--command-config)",
+            "check as a user who may alter the cluster (--command-config)",
         )
 
 
@@ -92,8 +93,10 @@ def _describe_crashes(broker: Broker, row: Refusal) -> Finding:
         Severity.NOTE,
         f"broker {broker.id} on {broker.host} keeps crashing: it has started {row.count} times within an hour without "
         f"a clean stop, last {duration_text(row.last_age_s)} ago",
-        "read its log before each start, and see on that machine whether memory runs out: "
-        "sudo journalctl -k -g 'out of memory'",
+        advise(
+            "check its log just before each start, and check on that machine whether it runs out of memory",
+            "sudo journalctl -k -g 'out of memory'",
+        ),
         str(broker.id),
     )
 
@@ -153,22 +156,26 @@ def _describe_logins(rows: Sequence[Refusal], command: CommandFormatter, has_cli
     if user in (ADMIN_USER, REGISTRY_USER):
         return text, remedy  # The nodes' own files have these passwords too.
     by_hand = command("user", "password", names=[user])
-    by_client = f"sudo barnabas client {shlex.quote(user)} --new-password"
+    by_client = f"sudo barnabas client {shell_quote(user)} --new-password"
     iterations = next((each.scram_iterations for each in rows if each.scram_iterations is not None), None)
     if iterations == {}:
         return text, f"{remedy}. The user has no SCRAM password: that of PLAIN is in the brokers' JAAS configuration"
     if iterations is not None and SCRAM_SHA_512.name not in iterations:  # `user password` adds no mechanism.
         delete, create = (command("user", each, names=[user]) for each in ("delete", "create"))
-        remedy += (
-            f".\nThe user has no password for {SCRAM_SHA_512.name}, the only mechanism after `init`. If the "
-            f"application needs it, create the user again, which keeps its ACLs: {delete} && {create}\n"
-            "Otherwise the application must use SCRAM-SHA-256"
+        recreate = advise(
+            f"The user has no password for {SCRAM_SHA_512.name}, the only mechanism after `init`. If the application "
+            "needs it, create the user again, which keeps its ACLs",
+            f"{delete} && {create}",
         )
+        remedy = join_steps(remedy, recreate, "Otherwise the application must use SCRAM-SHA-256")
+    lost = "If the password is lost, make a new one for all applications of this user"
     if iterations is None and has_client_folders:  # Release 0.5 does not say which command has set the password.
-        renew = f"{by_client}\nIf that refuses, because the password was set by hand: {by_hand}"
+        renew = join_steps(
+            advise(lost, by_client), advise("If that fails, because the password was set by hand", by_hand)
+        )
     else:
-        renew = by_client if has_client_folders and is_generated_password(iterations or {}) else by_hand
-    return text, f"{remedy}.\nIf the password is lost, make a new one for all applications of this user: {renew}"
+        renew = advise(lost, by_client if has_client_folders and is_generated_password(iterations or {}) else by_hand)
+    return text, join_steps(remedy, renew)
 
 
 def _describe_denials(rows: Sequence[Refusal], command: CommandFormatter) -> tuple[str, str]:
@@ -198,8 +205,8 @@ def _describe_oversized(rows: Sequence[Refusal], command: CommandFormatter) -> t
     ]
     return (
         f"the user {_name_user(rows)} writes records that are too large for {_name_topics(rows)}: batches of up to "
-        f"{max(sizes.values())} bytes were refused {_count(rows)}",
-        f"send smaller ones, or raise the limit: {' && '.join(commands)}",
+        f"{max(sizes.values())} bytes were rejected {_count(rows)}",
+        advise("send smaller records, or raise the limit", " && ".join(commands)),
     )
 
 
@@ -217,7 +224,7 @@ def _describe_invalid(rows: Sequence[Refusal], command: CommandFormatter) -> tup
         )
         texts.append(text)
         remedies.append(remedy)
-    return f"{'; '.join(texts)}: it was refused {_count(rows)}", ".\nAlso ".join(remedies)
+    return f"{'; '.join(texts)}: it was rejected {_count(rows)}", ".\nAlso ".join(remedies)
 
 
 def _describe_members(rows: Sequence[Refusal], command: CommandFormatter) -> tuple[str, str]:
@@ -239,17 +246,22 @@ def _describe_dropped_jobs(rows: Sequence[Refusal], command: CommandFormatter) -
     settings = [f"errors.deadletterqueue.topic.name={topic}", "errors.deadletterqueue.copy.record.enable=true"]
     return (
         f"the queue {group} has dropped {_count(rows, 'job')} of {_name_topics(rows)} that failed in every delivery",
-        "see in its workers' logs why, and keep such jobs as dead letters: "
-        f"{create}; {command('config', 'set', 'group', names=[group, *settings])}",
+        advise(
+            "check its workers' logs for the cause, and keep such jobs as dead letters",
+            create,
+            command("config", "set", "group", names=[group, *settings]),
+        ),
     )
 
 
 def _describe_failing_jobs(rows: Sequence[Refusal], command: CommandFormatter) -> tuple[str, str]:
     group = rows[0].key.group
     return (
-        f"the queue {group} has given up {_count(rows, 'job')} of {_name_topics(rows)} in a row",
-        "see in its workers' logs why. Once they are repaired, retry its dead letters, if it keeps any: "
-        + command("group", "replay", names=[group]),
+        f"the queue {group} has given up on {_count(rows, 'job')} of {_name_topics(rows)} in a row",
+        advise(
+            "check its workers' logs for the cause. Once they are repaired, retry its dead letters, if it keeps any",
+            command("group", "replay", names=[group]),
+        ),
     )
 
 
@@ -257,8 +269,10 @@ def _describe_timeouts(rows: Sequence[Refusal], command: CommandFormatter) -> tu
     name = rows[0].key.name
     return (
         f"the producer with the transactional id {name} has lost {_count(rows, 'transaction')} to its timeout",
-        "see in its log why it does not commit, or raise its transaction.timeout.ms: "
-        + command("explain", "transaction", names=[name]),
+        advise(
+            "check its log for why it does not commit, or raise its transaction.timeout.ms. For details",
+            command("explain", "transaction", names=[name]),
+        ),
     )
 
 
@@ -272,8 +286,10 @@ def _describe_expired(rows: Sequence[Refusal], command: CommandFormatter) -> tup
     return (
         f"the group {group} {has} lost up to {_count(rows, 'record')} of {_name_topics(rows)}, "
         f"which were deleted before it had {read} them",
-        f"start or repair its consumers: {command('explain', 'group', names=[group])}\n"
-        f"Until they have caught up, keep all records if the disk has room: {' && '.join(keep)}",
+        join_steps(
+            advise("start or repair its consumers. For details", command("explain", "group", names=[group])),
+            advise("Until they have caught up, keep all records if the disk has room", " && ".join(keep)),
+        ),
     )
 
 
@@ -285,8 +301,10 @@ def _describe_expired_offsets(rows: Sequence[Refusal], command: CommandFormatter
         f"{_count(rows, 'record')} waited for it: its offsets have expired",
         "its next start follows auto.offset.reset, and may skip those records. The log of its coordinator has the old "
         "offsets, in a line with 'have expired while records wait'.\n"
-        "To read all remaining records, even the processed ones, run this before that start: "
-        + command("group", "seek", *topics, "--to=start", names=[group]),
+        + advise(
+            "To read all remaining records, even the processed ones, run this before that start",
+            command("group", "seek", *topics, "--to=start", names=[group]),
+        ),
     )
 
 

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from typing import Final, NamedTuple
@@ -17,7 +16,9 @@ from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.findings.differences import collect_differences
+from admin.diagnosis.remedy import advise, join_steps
 from admin.diagnosis.snapshot import Snapshot
+from client.advice import shell_quote
 from protocol.extensions.safeguards import Blockage, Reason, Safeguard
 from protocol.ids import TopicPartition
 
@@ -39,27 +40,33 @@ def _unset_setting(case: Case) -> str:
     kind, *names = case.subject.split(" ")
     if kind == "topic" and names[-1] == "log.cleanup.policy":
         own_policy = case.command("config", "set", kind, names=(names[0], "cleanup.policy=delete"))
-        return f"check the topic's retention, and give it a policy of its own: {own_policy}"
-    return f"set a valid value, or remove it: {case.command('config', 'unset', kind, names=tuple(names))}"
+        return advise("check the topic's retention, and give it a policy of its own", own_policy)
+    return advise("set a valid value, or remove it", case.command("config", "unset", kind, names=tuple(names)))
 
 
 def _move_folder(case: Case) -> str:
-    return f"on broker {case.broker}, move it out of the log directory: mv {shlex.quote(case.subject)} DESTINATION"
+    return advise(
+        f"on broker {case.broker}, move it out of the log directory", f"mv {shell_quote(case.subject)} DESTINATION"
+    )
 
 
 def _free_log_folder(case: Case) -> str:
-    return f"on broker {case.broker}, move that folder: mv LOG_DIR/{shlex.quote(case.subject)} DESTINATION"
+    return advise(f"on broker {case.broker}, move that folder", f"mv LOG_DIR/{shell_quote(case.subject)} DESTINATION")
 
 
 def _return_log_directory(case: Case) -> str:
     topic, _, partition = case.subject.rpartition("-")
     elect = case.command("cluster", "elect", "--unclean", names=(f"{topic}:{partition}",))
-    return (
-        f"repair or mount the log directory of broker {case.broker}, list it in log.dirs, and restart the broker. "
-        "If only the partition's folder is gone, stop the broker, and put it back or run "
-        "barnabas fsck --repair LOG_DIR. "
-        f"If the directory is lost and the partition has no leader, accept the loss of records: {elect}, "
-        "or delete the topic"
+    return join_steps(
+        f"repair or mount the log directory of broker {case.broker}, list it in log.dirs, and restart the broker",
+        advise(
+            "If only the partition's folder is gone, stop the broker, and put the folder back or run",
+            "barnabas fsck --repair LOG_DIR",
+        ),
+        advise(
+            "If the directory is lost and the partition has no leader, delete the topic, or accept the loss of records",
+            elect,
+        ),
     )
 
 
@@ -70,20 +77,20 @@ def _move_stray_log(case: Case) -> str:
 
 def _resume_retention(case: Case) -> str:
     unset = case.command("config", "unset", "cluster", names=("barnabas.retention.paused",))
-    return f"check the retention of the cluster and of each topic, and then: {unset}"
+    return advise("check the retention of the cluster and of each topic, and then", unset)
 
 
 def _correct_clock(case: Case) -> str:
-    return (
-        f"correct the clock of broker {case.broker} within the hour: timedatectl set-ntp true. If the new time is "
-        "right, do nothing"
+    return advise(
+        f"if the new time is right, do nothing. Otherwise correct the clock of broker {case.broker} within the hour",
+        "timedatectl set-ntp true",
     )
 
 
 def _verify_backup(case: Case) -> str:
-    return (
-        "if the store refuses deletions, allow them. Otherwise see which points can still be restored: barnabas backup "
-        "verify URL --all"
+    return advise(
+        "if the store rejects deletions, allow them. Otherwise check which points can still be restored",
+        "barnabas backup verify URL --all",
     )
 
 
@@ -97,16 +104,19 @@ def _return_backup_store(case: Case) -> str:
 def _return_tiered_store(case: Case) -> str:
     """The subject is `store ID`."""
     setting = f"barnabas.tiered.accept.store={case.subject.removeprefix('store ')}"
-    return (
-        f"mount the volume on broker {case.broker}, or bring the bucket back. To continue in this store, without the "
-        f"records that only the other one has: {case.command('config', 'set', 'cluster', names=(setting,))}. Then run "
-        "doctor again, which says how to trim each topic past those records"
+    return join_steps(
+        f"mount the volume on broker {case.broker}, or bring the bucket back",
+        advise(
+            "To continue in this store, without the records that only the other one has",
+            case.command("config", "set", "cluster", names=(setting,)),
+        ),
+        "Then run doctor again, which says how to trim each topic past those records",
     )
 
 
 def _read_from_backup(case: Case) -> str:
     if any(key in broker.configs for broker in case.snapshot.brokers for key in STATUS_KEYS):
-        return " A copy of the backup may still have the records: barnabas restore URL --read-only."
+        return advise("A copy of the backup may still have the records", "barnabas restore URL --read-only")
     return ""
 
 
@@ -116,66 +126,73 @@ def _repair_segment(case: Case) -> str:
         remedy = f"if you have an intact copy of the file, put it back while broker {case.broker} is stopped."
     else:
         remedy = "start the other replicas, and free disk space if that is the cause: the repair then continues."
-    remedy += _read_from_backup(case)
-    remedy += (
-        f" To accept the loss, stop broker {case.broker}, and run: barnabas fsck --repair --only-replica LOG_DIR..."
-    )
+    repair = "barnabas fsck --repair --only-replica LOG_DIR..."
+    steps = [remedy, _read_from_backup(case), advise(f"To accept the loss, stop broker {case.broker}, and run", repair)]
     if blockage.trim_offset is not None:
         trim = _trim(case._replace(subject=f"{case.subject}@{blockage.trim_offset}"))
-        remedy += f" Or, without a stop, give up all earlier records too: {trim}"
-    return remedy
+        steps.append(advise("Or, without stopping it, discard all earlier records too", trim))
+    return join_steps(*steps)
 
 
 def _recover_records(case: Case) -> str:
     if case.blockage is not None:
         return _repair_segment(case)
-    return (
-        f"find out what removed the files, and never delete segments by hand.{_read_from_backup(case)} If the "
-        "directory is a copy of a running node, copy it again after that node has stopped. If the gap is from a repair "
-        "or from earlier compaction, do nothing"
+    return join_steps(
+        "find out what removed the files, and never delete segments by hand",
+        _read_from_backup(case),
+        "If the directory is a copy of a running node, copy it again after that node has stopped. If the gap is from a "
+        "repair or from earlier compaction, do nothing",
     )
 
 
 def _keep_one_history(case: Case) -> str:
     """A repair has met the difference, and no comparison has found the sides."""
-    return (
-        f"compare the replicas: `{case.command('cluster', 'scrub')}`. If doctor then names no sides, "
-        'choose the node whose records to keep ("Two histories of metadata" in fix/repair.md of the manual). '
-        "Then stop all nodes, and run on each: barnabas keep-history NODE LOG_DIR"
+    return join_steps(
+        advise("compare the replicas", case.command("cluster", "scrub")),
+        advise(
+            "If doctor then does not say which replicas differ, choose the node whose records to keep "
+            '("Two histories of metadata" in fix/repair.md of the manual). Then stop all nodes, and run on each',
+            "barnabas keep-history NODE LOG_DIR",
+        ),
     )
 
 
 def _remove_leftover(case: Case) -> str:
-    return f"once you have checked the topic, delete it on broker {case.broker}: rm {shlex.quote(case.subject)}"
+    return advise(
+        f"once you have checked the topic, delete it on broker {case.broker}", f"rm {shell_quote(case.subject)}"
+    )
 
 
 def _scrub_again(case: Case) -> str:
     scrub = case.command("cluster", "scrub", names=(str(case.broker),))
-    return f"on broker {case.broker}, check the file's owner and permissions, and the disk (dmesg). Then: {scrub}"
+    return advise(f"on broker {case.broker}, check the file's owner and permissions, and the disk (dmesg). Then", scrub)
 
 
 def _replace_disk(case: Case) -> str:
     scrub = case.command("cluster", "scrub")
-    return f"make sure that the other brokers have no holes ({scrub}), and then replace this disk"
+    return join_steps(advise("check that the other brokers' logs are intact", scrub), "Then replace this disk")
 
 
 def _return_replica(case: Case) -> str:
-    return f"start that broker, or remove it for good: {case.command('cluster', 'decommission', names=('BROKER',))}"
+    return advise(
+        "start that broker, or remove it for good", case.command("cluster", "decommission", names=("BROKER",))
+    )
 
 
 def _repair_copy(case: Case) -> str:
     topic, _, partition = case.subject.rpartition("-")
     elect = case.command("cluster", "elect", names=(f"{topic}:{partition}",))
-    return (
+    return advise(
         f"give broker {case.broker} the same barnabas.tiered.url as the others, and permission to read it. If the "
         f"objects are lost, a leader copies its segments again: put broker {case.broker} first among the replicas, "
-        f"and run {elect}"
+        "and run",
+        elect,
     )
 
 
 def _confirm_tiering_off(case: Case) -> str:
     confirm = case.command("config", "set", "topic", names=(case.subject, "remote.log.delete.on.disable=true"))
-    return f"if they are not needed: {confirm}"
+    return advise("if they are not needed", confirm)
 
 
 def _trim(case: Case) -> str:
@@ -185,11 +202,11 @@ def _trim(case: Case) -> str:
 
 
 def _close_gap(case: Case) -> str:
-    return f"restore the cluster from its backup; or give up all records before the gap's end: {_trim(case)}"
+    return advise("restore the cluster from its backup; or discard all records before the gap's end", _trim(case))
 
 
 def _delete_unreferenced(case: Case) -> str:
-    return f"to delete them now, together with the log's own records before that offset: {_trim(case)}"
+    return advise("to delete them now, together with the log's own records before that offset", _trim(case))
 
 
 def _end_sharing(case: Case) -> str:
@@ -243,7 +260,8 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
         broker_id, first = active[0]
         brokers = dict.fromkeys(number for number, each in active if each.subject == first.subject)
         differs = any(each.subject == first.subject and each.detail != first.detail for _, each in active)
-        text = f"{first.subject} on broker {some(brokers)}: {f'on broker {broker_id}, ' * differs}{first.detail}"
+        detail = f"on broker {broker_id}, {first.detail}" if differs else first.detail
+        text = f"safeguard for {first.subject} on broker {some(brokers)}: {detail}"
         if others := dict.fromkeys(each.subject for _, each in active if each.subject != first.subject):
             more = ", and further ones" if any(each.others for _, each in active) else ""
             text += f". The same applies to {some(others)}{more}"

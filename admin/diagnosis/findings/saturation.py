@@ -8,6 +8,7 @@ from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.findings.generated import is_generated
+from admin.diagnosis.remedy import advise, join_steps
 from admin.diagnosis.snapshot import Broker, Snapshot
 from protocol.extensions.saturation_status import Saturation
 
@@ -22,15 +23,20 @@ def _describe(snapshot: Snapshot, broker: Broker) -> Iterator[tuple[kinds.Kind, 
     """Yields the kind, text and remedy of each finding."""
     status = broker.saturation
     if cpu := status.cpu:
-        addition = "machines with `sudo barnabas join ID HOST --key cluster.key`" if is_generated(snapshot) else "nodes"
+        join = ["sudo barnabas join ID HOST --key cluster.key"] if is_generated(snapshot) else []
         rebalance = suggest_command(snapshot, "cluster", "rebalance")
         yield (
             kinds.CPU_SATURATED,
             f"has been running or waiting for a CPU {cpu.level:.0%} of the last minutes, so requests wait"
             + _name_users(cpu, "requests"),
-            "look for other programs on that machine with `top`, and let producers batch (linger.ms). A node uses one "
-            f"core, so for more capacity add {addition}, and run `{rebalance}`. Or limit a user: "
-            + suggest_command(snapshot, "quota", "set", "user", "USER", "request_percentage=30"),
+            join_steps(
+                "check for other busy programs on that machine, and let producers batch (linger.ms)",
+                advise("A node uses one core, so for more capacity add nodes and rebalance", *join, rebalance),
+                advise(
+                    "Or limit a user",
+                    suggest_command(snapshot, "quota", "set", "user", "USER", "request_percentage=30"),
+                ),
+            ),
         )
     if memory := status.memory:
         yield (
@@ -44,18 +50,20 @@ def _describe(snapshot: Snapshot, broker: Broker) -> Iterator[tuple[kinds.Kind, 
             kinds.REQUEST_MEMORY_SATURATED,
             "has been getting large requests faster than it can write them, so they wait"
             + _name_users(requests, "requests"),
-            "if that is no temporary import, use a faster disk, or limit a user: "
-            + suggest_command(snapshot, "quota", "set", "user", "USER", "producer_byte_rate=10MB"),
+            advise(
+                "unless the load is temporary, use a faster disk, or limit a user",
+                suggest_command(snapshot, "quota", "set", "user", "USER", "producer_byte_rate=10MB"),
+            ),
         )
     if producers := status.new_producers:
         yield (
             kinds.SHORT_LIVED_PRODUCERS,
             f"gets {producers.level:.0f} new idempotent producers per second, and each stays in memory for "
             "producer.id.expiration.ms (by default a day)" + _name_users(producers, "producers"),
-            "let the application keep one producer; if it cannot, set enable.idempotence=false there",
+            "make the application reuse one producer; if it cannot, set enable.idempotence=false there",
         )
 
 
 def _name_users(saturation: Saturation, things: str) -> str:
     shares = [f"{user} (about {share:.0%})" for user, share in saturation.users.items()]
-    return f"; the largest load is the {things} of {some(shares)}" if shares else ""
+    return f"; most of the load comes from the {things} of {some(shares)}" if shares else ""

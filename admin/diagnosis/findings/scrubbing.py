@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity
 from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.remedy import advise
 from admin.diagnosis.snapshot import Snapshot
 from common.quantities import pluralize
 from protocol.extensions.safeguards import Reason
@@ -20,15 +21,15 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
         holes = status.log_holes
         if holes and reasons.isdisjoint((Reason.SEGMENT_DAMAGED, Reason.RECORDS_MISSING)):
             text = f"broker {broker.id} is repairing {pluralize(holes, 'hole')} in its logs"
-            yield Finding(kinds.REPAIR_RUNNING, Severity.WARNING, text, "wait, and ask again")
+            yield Finding(kinds.REPAIR_RUNNING, Severity.WARNING, text, "wait, and check again")
         if status.recent_repairs:
             text = f"broker {broker.id} has repaired {pluralize(status.recent_repairs, 'segment')} in the last day"
-            remedy = "its log names them. Unless someone has changed the files, check its disk: dmesg, smartctl"
+            remedy = "its log names them. Unless someone has changed the files, check its disk with dmesg and smartctl"
             yield Finding(kinds.SEGMENTS_REPAIRED, Severity.NOTE, text, remedy)
         if status.is_overdue:
             text = f"the scrubber of broker {broker.id} needs more than twice barnabas.scrub.interval.ms for a pass"
             setting = ("barnabas.scrub.max.bytes.per.second=20000000",)
-            remedy = f"let it read faster: {suggest_command(snapshot, 'config', 'set', 'cluster', names=setting)}"
+            remedy = advise("let it read faster", suggest_command(snapshot, "config", "set", "cluster", names=setting))
             yield Finding(kinds.SCRUB_OVERDUE, Severity.WARNING, text, remedy)
 
 

@@ -8,6 +8,7 @@ from typing import Final
 
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
+from admin.diagnosis.remedy import advise
 from admin.diagnosis.snapshot import Snapshot
 from common.quantities import duration_text, pluralize, size_text
 from protocol.extensions.tiering_status import STORE_ERROR_KEY, TieredPartition
@@ -39,8 +40,8 @@ def _unusable_stores(snapshot: Snapshot) -> Iterator[Finding]:
         yield Finding(
             kinds.TIERED_STORE_UNUSABLE,
             Severity.CRITICAL,
-            f"broker {some(brokers)} cannot use the store of tiered storage, so remote records cannot be read and the "
-            f"disks fill up: {error}",
+            f"broker {some(brokers)} cannot use the object store for tiered storage, so remote records cannot be read "
+            f"and the disks fill up: {error}",
             "repair the store, and the brokers continue by themselves; or correct barnabas.tiered.url or the "
             "credentials, and restart them",
         )
@@ -81,8 +82,10 @@ def _failing_reads(snapshot: Snapshot) -> Iterator[Finding]:
             Severity.CRITICAL,
             f"reads from tiered storage have failed within the last minute in {some(names)}. "
             f"{names[0]}: {failing[0].read_error}",
-            "restore the object or the private key, or correct the permissions; `barnabas topic verify` finds all "
-            "missing objects of a topic",
+            advise(
+                "restore the object or the private key, or correct the permissions. To find all missing objects",
+                "barnabas topic verify",
+            ),
         )
 
 

@@ -9,10 +9,11 @@ from typing import Final
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.quorum import METADATA
+from admin.diagnosis.remedy import advise
 from admin.diagnosis.snapshot import Broker, Snapshot, UnknownProblem
 
 _ASK_AGAIN: Final = (
-    "ask as a user who may describe the cluster (--command-config), or again once the other problems are solved"
+    "check again once the other problems are solved, or as a user who may describe the cluster (--command-config)"
 )
 
 
@@ -39,8 +40,9 @@ def _describe_gaps(broker: Broker) -> Finding:
         Severity.NOTE,
         f"broker {broker.id} on {broker.host} could not be checked ({', '.join(broker.unknown)}): "
         + some(dict.fromkeys(broker.unknown.values())),
-        f"read the log of broker {broker.id}, and run `barnabas doctor` on its machine",
+        advise(f"check the log of broker {broker.id}, and run on its machine", "barnabas doctor"),
         f"broker {broker.id}",
+        nodes=(broker.id,),
     )
 
 
@@ -59,4 +61,4 @@ def _describe_problem(broker: Broker, problem: UnknownProblem) -> Finding:
 
 
 def _suggest_newer_release(broker: Broker) -> str:
-    return f"run `barnabas doctor` on {broker.host}, which has the broker's release; or upgrade this machine"
+    return advise(f"upgrade this machine, or run on {broker.host}, which has the broker's release", "barnabas doctor")

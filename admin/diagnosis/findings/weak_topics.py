@@ -14,6 +14,7 @@ from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.findings.generated import is_generated
+from admin.diagnosis.remedy import advise, join_steps
 from admin.diagnosis.snapshot import Snapshot, Topic
 from common.quantities import pluralize
 from config.durability_keys import ACCEPTED_TOPICS, MIN_REPLICAS
@@ -71,7 +72,10 @@ def _find_missing_minimum(snapshot: Snapshot, defaults: _Defaults) -> Iterator[F
             kinds.MIN_REPLICAS_UNSET,
             Severity.NOTE,
             "applications can create topics with a single replica, as several frameworks do by default",
-            suggest_command(snapshot, "config", "set", "cluster", f"{MIN_REPLICAS}={_GROWN_REPLICAS}"),
+            advise(
+                "set a minimum",
+                suggest_command(snapshot, "config", "set", "cluster", f"{MIN_REPLICAS}={_GROWN_REPLICAS}"),
+            ),
         )
 
 
@@ -83,8 +87,8 @@ def _find_few_replicas(snapshot: Snapshot, topic: Topic, defaults: _Defaults) ->
     replicas = _count_replicas(topic, defaults)
     if replicas < defaults.replicas and topic.name not in INTERNAL_TOPICS:  # Those get a warning of their own.
         text = (
-            f"{topic.name} has {pluralize(replicas, 'replica')} instead of {defaults.replicas}, and may not survive "
-            "the loss of a broker"
+            f"topic {topic.name} has {pluralize(replicas, 'replica')} instead of {defaults.replicas}, and may not "
+            "survive the loss of a broker"
         )
         fix = suggest_command(snapshot, "cluster", "reassign", f"--replicas={defaults.replicas}", names=[topic.name])
         yield _build_finding(snapshot, kinds.TOPIC_REPLICAS, topic, text, fix)
@@ -103,7 +107,7 @@ def _find_weak_settings(snapshot: Snapshot, topic: Topic, defaults: _Defaults) -
         risks[_UNCLEAN] = "an election"
     if risks:
         text = (
-            f"{topic.name} is less durable than the cluster's default: with "
+            f"topic {topic.name} is less durable than the cluster's default: with "
             f"{' and '.join(f'{key}={own[key]}' for key in risks)}, {' or '.join(risks.values())} can lose "
             "acknowledged records"
         )
@@ -113,5 +117,5 @@ def _find_weak_settings(snapshot: Snapshot, topic: Topic, defaults: _Defaults) -
 
 def _build_finding(snapshot: Snapshot, kind: kinds.Kind, topic: Topic, text: str, fix: str) -> Finding:
     accept = suggest_command(snapshot, "topic", "accept", names=[topic.name])
-    remedy = f"if that is intended, run `{accept}`. Otherwise: {fix}"
+    remedy = join_steps(advise("if that is intended, accept it", accept), advise("Otherwise, correct it", fix))
     return Finding(kind, Severity.NOTE, text, remedy, topic.name, topic=topic.name)

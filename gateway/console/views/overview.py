@@ -23,6 +23,7 @@ def overview(context: RequestContext) -> Mapping[str, Any]:
     )
     return {
         "cluster": cluster,
+        "nodes": cluster.count_nodes(context.user_context.doctor.recall_nodes()),
         "charts": charts,
         "partitions": sum(row.partitions for row in rows),
         "busiest": sorted(rows, key=lambda row: (-row.records_per_s, -(row.size or 0)))[:FEW],

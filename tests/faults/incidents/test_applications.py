@@ -28,7 +28,7 @@ SETTINGS = {
 REPAIRED = ("old_password", "write_denied", "read_denied", "too_large", "jobs_dropped", "dead_letters")
 """At the end, the test runs the commands that the watcher has sent for these, and they work again."""
 ACCEPTED = {"one_too_few": "", "quiet_job": "If it will never read", "no_workers": ""}
-"""For these it runs a command that accepts the wait, from the line that begins so or else the last one."""
+"""For these it runs a command that accepts the wait, below the advice that begins so, or else the last one."""
 SINGLE_LOSSES = ("all_deleted",)
 """These end by themselves, after one limit."""
 ENDING = (*REPAIRED, *ACCEPTED)
@@ -62,8 +62,8 @@ def run_explanations(node, receiver):
     """Runs one `explain` command for each kind."""
     remedies = {each["kind"]: each["remedy"] for message in list(receiver.messages) for each in message["findings"]}
     for remedy in remedies.values():
-        if "barnabas explain" in (line := remedy.splitlines()[0]):
-            for words in read_commands(line):
+        if "barnabas explain" in (first_step := "\n".join(remedy.splitlines()[:2])):
+            for words in read_commands(first_step):
                 done = node.run(*words, code=None)
                 assert done.stdout and done.returncode in (0, 1), done
 

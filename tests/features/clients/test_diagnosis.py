@@ -61,7 +61,7 @@ def test_nothing_is_wrong_with_a_healthy_node(node: BarnabasNode, capsys: pytest
 def test_an_unreachable_cluster_is_reported_with_the_cause(capsys: pytest.CaptureFixture[str]) -> None:
     (port,) = free_ports(1)
     assert main(["doctor", "-b", f"127.0.0.1:{port}", "--table"]) == 1
-    assert "nothing listens there" in capsys.readouterr().out
+    assert "nothing is listening on that port" in capsys.readouterr().out
 
 
 def test_a_group_a_partition_and_a_transaction_are_explained(

@@ -1,6 +1,7 @@
 """The commands that show a cluster work during an outage, and mark unknown values."""
 
 import json
+import re
 import signal
 import subprocess
 import sys
@@ -59,8 +60,8 @@ def test_commands_show_what_the_other_brokers_know(tmp_path, outage):
         assert (known[0], known[1][0]["lag_is_whole"]) == (0, False)
         assert unknown[0] == 1 and "may exist nevertheless" in unknown[2]
         assert [each["group"] for each in unknown[1]] == [available]
-        assert any("broker 3 does not answer" in each for each in top[1][0]["wrong"])
-        assert any("broker 3" in each["text"] for each in doctor[1])
+        assert any("broker 3 is not responding" in each for each in top[1][0]["wrong"])
+        assert any(re.search("(broker|node) 3", each["text"]) for each in doctor[1])
 
 
 def test_groups_and_transactions_without_a_coordinator_are_not_taken_for_missing(tmp_path):

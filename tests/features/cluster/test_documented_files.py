@@ -59,7 +59,7 @@ def test_from_one_node_to_three(site):
     first = site.start(text)
     for node_id in (2, 3):
         site.start(text, node_id, "--no-initial-controllers")
-    assert [finding.split()[0] for finding in site.findings()] == list(INTERNAL_TOPICS)
+    assert [finding.split()[1] for finding in site.findings()] == list(INTERNAL_TOPICS)
 
     for command in "".join(blocks("other-setups/setup-by-hand", "Giving all topics three replicas", "sh")).splitlines():
         site.run(*shlex.split(command)[1:])

@@ -51,7 +51,7 @@ def test_doctor_names_the_controllers_without_a_vote(tmp_path):
         for node_id, roles in {2: CONTROLLER, 3: COMBINED, 4: BROKER}.items():
             cluster.add(node_id, roles).start()
         (found,) = (each for each in rows(commands.run("doctor")) if each["kind"] == "controller-without-vote")
-        assert found["severity"] == "warning" and found["text"].startswith("controller 2, 3 has no vote")
+        assert found["severity"] == "warning" and found["text"].startswith("controller 2, 3 is not a voter")
         assert "barnabas cluster grow" in found["remedy"]
 
 

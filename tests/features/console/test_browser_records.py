@@ -376,7 +376,7 @@ def use_base_path(page, topic):
     page.locator(ROWS).click()
     expect(page.locator(".record pre").first).to_have_text('href="/topics"')
     page.get_by_role("button", name="Theme").click()
-    assert "barnabas doctor" in visit(page, "/kafka")
+    assert "Last checked" in visit(page, "/kafka")
     assert {each["path"] for each in page.context.cookies()} == {"/kafka"}
 
 

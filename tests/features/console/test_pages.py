@@ -222,5 +222,5 @@ def test_the_nodes_are_listed(app: ASGIApp) -> None:
 
 
 def test_the_overview_shows_doctors_findings(app: ASGIApp) -> None:
-    assert "barnabas doctor" in ask(app, "/findings").text
+    assert "Last checked" in ask(app, "/findings").text
     assert "Groups by lag" in ask(app, "/").text

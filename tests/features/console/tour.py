@@ -13,8 +13,8 @@ _ODD: Final = quote(ODD, safe="")
 _RIGHT: Final = f"principal=User:{_ODD}&kind=group&name={_ODD}&pattern=literal&host=*&permission=allow"
 
 WITH_DATA: Final = {
-    "/": "barnabas doctor",
-    "/findings": "barnabas doctor",
+    "/": "Last checked",
+    "/findings": "Last checked",
     "/topics": "page-views",
     "/topics/orders": '"customer"',
     "/topics/orders/charts?range=week": "Records written",

@@ -7,6 +7,7 @@ from confluent_kafka import Producer
 
 from admin.diagnosis.collector import SnapshotCollector
 from admin.diagnosis.findings.refusals import describe_refusals
+from admin.diagnosis.remedy import advise
 from admin.watch.checks import evaluate_snapshot
 from client.addresses import parse_addresses
 from client.advice import command
@@ -15,7 +16,7 @@ from protocol.acls import ResourceType
 from protocol.extensions.refusals import Refusal, RefusalKey, RefusalKind
 from tests.support.kafka_commands import Commands
 from tests.support.node import running_node
-from tests.support.remedies import read_commands
+from tests.support.remedies import list_commands, read_commands
 from tests.support.waiting import DEADLINE_S, poll
 
 pytestmark = [pytest.mark.extended, pytest.mark.xdist_group("lag-remedies")]
@@ -59,16 +60,18 @@ def follow(node, remedy, choice=""):
 
 REMEDIES = {
     "no-limit": lambda finding: finding.remedy,
-    "offsets": lambda finding: next(each for each in finding.remedy.splitlines() if "delete-offsets" in each),
-    "higher-limit": lambda finding: f"barnabas config set group {finding.group} barnabas.lag.stuck.ms=2h",
-    "retired": lambda finding: f"barnabas group delete {finding.group} -y",
+    "offsets": lambda finding: advise("run", *list_commands(finding.remedy, "If it will never read")),
+    "higher-limit": lambda finding: advise(
+        "run", f"barnabas config set group {finding.group} barnabas.lag.stuck.ms=2h"
+    ),
+    "retired": lambda finding: advise("run", f"barnabas group delete {finding.group} -y"),
 }
 
 
 @pytest.mark.parametrize("name", REMEDIES)
 def test_the_command_ends_the_problem_without_a_loss(node, name):
     finding = stop_group(node, name)
-    follow(node, finding.remedy.splitlines()[0])
+    follow(node, finding.remedy, "start its application")
     follow(node, REMEDIES[name](finding))
     poll(lambda: check(node, name), lambda result: not result[0] and finding.key not in result[1], pause_s=0.2)
 

@@ -139,7 +139,7 @@ def test_a_stuck_consumer_dies_and_the_printed_command_ends_the_problem(cluster,
     consumer.close()
     [finding] = wait_until(lambda: find("group-stopped"))
     assert finding["severity"] == "note"
-    run(finding["remedy"].rpartition(": barnabas ")[2])
+    run(finding["remedy"].rpartition("  barnabas ")[2])
     wait_until(lambda: not find("group-"))
 
 

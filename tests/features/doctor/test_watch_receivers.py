@@ -36,7 +36,7 @@ def test_all_receivers_hear_of_a_dead_node_although_some_fail(tmp_path):
             wait_until(lambda: "all clear" in mail.read_text())
     assert [each["event"] for each in receiver.messages[:2]] == ["started", "problem"]
     for text in (mail.read_text(), receiver.messages[1]["text"]):
-        assert f"critical [bootstrap-refused]: {node.bootstrap} cannot be used" in text
+        assert f"critical [bootstrap-refused]: cannot connect to {node.bootstrap}" in text
         assert "start the broker" in text
     assert "--webhook 2 has failed" in watcher.log_text()
     assert SECRET not in watcher.log_text()

@@ -64,7 +64,7 @@ def test_health_and_doctor_report_a_disk_that_has_reached_its_reserve(tmp_path: 
         )
     assert health.returncode == 1 and json.loads(health.stdout)["disk_full"] == [1]
     assert sentence(json.loads(health.stdout)).startswith("not healthy: broker 1 has a full disk (")
-    assert doctor.returncode and "is full, so its partitions take no records" in " ".join(doctor.stdout.split())
+    assert doctor.returncode and "is full, so its partitions reject writes" in " ".join(doctor.stdout.split())
 
 
 @pytest.mark.long

@@ -68,7 +68,7 @@ def test_a_refused_password_is_not_checked_and_hides_no_failure_of_the_registry(
     assert check(node) == {}
     assert count_record_bytes(node) == before
     with delete_built_in_user(node, ADMIN_USER):
-        assert "is refused" in await_kinds(node, "access-not-checked")["access-not-checked"]
+        assert "is rejected" in await_kinds(node, "access-not-checked")["access-not-checked"]
         with delete_built_in_user(node, REGISTRY_USER):
             assert (
                 "only after a login" in await_kinds(node, "access-not-checked", "registry-failing")["registry-failing"]

@@ -1,7 +1,6 @@
 """A generated cluster keeps its records and replicas, or its watcher says why not."""
 
 import json
-import shlex
 import shutil
 import subprocess
 import time
@@ -11,6 +10,7 @@ import pytest
 from commands.setup.services import PROGRAM
 from tests.features.setup.nodes import kill_services
 from tests.features.upgrades.installation import AS_SHOP, FOLDER, VALUES, unpack_installation
+from tests.support.remedies import read_commands
 from tests.support.waiting import poll
 
 pytestmark = pytest.mark.extended
@@ -94,8 +94,8 @@ def check_weak_topics(first, second):
     first.run("topic", "create", "shop.cache", "-r", 1, "-c", "flush.messages=1000", *AS_SHOP)
     first.run("topic", "create", "scratch", "-r", 1)
     found = poll(lambda: read_watcher_message(second), lambda found: "topic-replicas" in found)
-    assert found["topic-replicas"]["text"].startswith("scratch has 1 replica")
-    assert found["topic-durability"]["text"].startswith("shop.cache ")
+    assert found["topic-replicas"]["text"].startswith("topic scratch has 1 replica")
+    assert found["topic-durability"]["text"].startswith("topic shop.cache ")
     assert second.rows("topic", "list", "shop.cache")[0]["replicas"] == 3
     kinds = ("topic-replicas", "topic-durability", "backup-on-data-disk")
     plain = read_findings(second)
@@ -104,7 +104,7 @@ def check_weak_topics(first, second):
     assert "No right" in first.refuse("topic", "accept", "shop.cache", *AS_SHOP)
     assert "scratch" in first.refuse("topic", "accept", "scratc")
     for kind in kinds[:2]:
-        first.run(*shlex.split(found[kind]["remedy"].split("`")[1])[1:])
+        first.run(*read_commands(found[kind]["remedy"], "if that is intended")[0])
     poll(lambda: read_watcher_message(second), lambda found: found.keys().isdisjoint(kinds))
     first.run("topic", "accept", "--undo", "scratch")
     assert "topic-durability" not in poll(lambda: read_findings(second), lambda found: "topic-replicas" in found)

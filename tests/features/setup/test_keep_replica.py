@@ -25,7 +25,7 @@ def find_remedies(node):
     """Returns the finding's text, and its commands without the program's name."""
     lines = map(json.loads, node.run("doctor", "--json", code=None).stdout.splitlines())
     found = [each for line in lines for each in line.get("findings", [line]) if each["kind"] == "replicas-differ"]
-    commands = [shlex.split(each) for row in found for each in re.findall("`barnabas (.*?)`", row["remedy"])]
+    commands = [shlex.split(each) for row in found for each in re.findall("  barnabas (.*)", row["remedy"])]
     return "".join(each["text"] for each in found), commands
 
 

@@ -52,7 +52,7 @@ def test_two_nodes_then_four(nodes):
     first.init()
     pid = first.pid
     second.join(2, first)
-    assert "wait forever" not in second.run("doctor").stdout
+    assert "internal-topic-impossible" not in second.run("doctor").stdout
     # The second node's file asks for three replicas, of new topics and of the groups' topic.
     second.run("produce", "orders", "one")
     assert second.read_values("orders", "-g", "readers") == ["one"]

@@ -95,7 +95,7 @@ def test_our_commands_serve_queues_and_streams_of_apache_kafka(address: str) -> 
         assert json.loads(ours("group describe app"))["members"][0]["active_tasks"] == ["0_0"]
         assert "jobs-0: 3 records from offset" in ours("explain group workers")
         assert "it reads absent, which does not exist" in ours("explain group early")
-        assert "the streams group early runs no task" in command(f"doctor -b {address}").out
+        assert "the streams group early is not running any tasks" in command(f"doctor -b {address}").out
         assert {each["group"]: each["lag"] for each in json.loads(ours("top -n 1"))["groups"]}["workers"] == 3
 
         different = []

@@ -66,7 +66,9 @@ def _use_from_containers(project: Project) -> None:
     check_watcher(project)
     container = "docker run --rm --network barnabas_default"
     findings = run_recipe(project, f"{container} barnabas doctor --json -b node2:9092 || true")
-    assert set(re.findall(r'works from here: (.*?)"', findings)) == {"barnabas doctor -b node2:19092"}, findings
+    assert set(re.findall(r'works from this machine:\\n +(.*?)"', findings)) == {"barnabas doctor -b node2:19092"}, (
+        findings
+    )
     run_recipe(project, f"{container} barnabas doctor -b node2:19092")
 
 

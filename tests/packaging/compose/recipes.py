@@ -69,7 +69,7 @@ def _other_port() -> str:
     # Like `-p 19092:9092`, but doctor must not contact whatever has port 9092 on this machine.
     start = f"docker run -p 127.0.0.1:{port}:{closed_port}"
     with _container(f"{start} -e KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:{closed_port} barnabas"):
-        advice = re.findall(r"KAFKA_\w+=\S+", host.run("doctor --json").out)
+        advice = re.findall(r"KAFKA_\w+=\S+", host.run("doctor --table").out)
     with _container(f"{start} -e {' -e '.join(advice)} barnabas"):
         through_host(f"localhost:{port}")
         host.text("doctor")

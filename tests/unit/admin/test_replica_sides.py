@@ -79,10 +79,11 @@ def test_one_finding_names_the_first_offset_and_offers_every_side():
     [found] = findings(snapshot)
     assert (found.kind, found.severity) == ("replicas-differ", Severity.CRITICAL)
     assert found.text == (
-        "orders-0 has different records at offset 4: one on brokers 1 and 2, another on broker 3. Replicas also differ "
-        "in payments-0. Compaction and tiering wait for your choice, so such a log grows on the disks meanwhile"
+        "partition orders-0 has different records at offset 4: one on brokers 1 and 2, another on broker 3. Replicas "
+        "also differ in payments-0. Compaction and tiering wait for your choice, so such a log grows on the disks "
+        "meanwhile"
     )
-    commands = re.findall(r"`barnabas cluster (.*?) -b ", found.remedy)
+    commands = re.findall(r"  barnabas cluster (.*?) -b ", found.remedy)
     assert commands == ["differences orders:0", "keep-replica 1 orders:0", "keep-replica 3 orders:0"]
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from config.definition import ConfigError
-from config.gateway import address_for_users, client_properties, listener_for, protocols_of, service_bindings
+from config.gateway import client_properties, list_client_addresses, listener_for, protocols_of, service_bindings
 from config.node_config import NodeConfig
 from config.properties import load_node_config
 from config.services import CONSOLE_PORTS
@@ -74,7 +74,7 @@ def clients_of(config: NodeConfig) -> dict[str, dict[str, str]]:
 def test_the_console_shows_the_address_for_clients_instead_of_the_inter_broker_listener(overrides, address):
     config = load_node_config(overrides=[*overrides, "console.port=0"]).config
     listener = listener_for(config, config.listeners, protocols_of(next(service_bindings(config))))
-    assert address_for_users(config, listener) == address
+    assert "{}:{}".format(*list_client_addresses(config, listener.security_protocol)[0]) == address
 
 
 def test_users_log_in_on_the_client_listener() -> None:

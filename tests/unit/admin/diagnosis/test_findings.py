@@ -278,7 +278,6 @@ def test_a_mistake_is_found_and_no_other(kind: str) -> None:
     for each in findings(snapshot):
         assert each.severity is not Severity.NOTE
         assert each.remedy
-        assert "\n" not in each.remedy, "it is copied from one line"
     assert from_json(to_json(snapshot)) == snapshot
 
 
@@ -313,7 +312,7 @@ def test_a_broker_that_has_ended_is_named_once_however_many_replicas_it_had() ->
     away(snapshot, 3)
     (found,) = findings(snapshot)
     assert found.kind == "under-replicated"
-    assert "broker 3 is not there: 6 replicas" in found.text
+    assert "6 replicas on broker 3 are offline" in found.text
 
 
 def test_only_replicas_that_can_lead_without_loss_are_advised_to_return() -> None:
@@ -371,7 +370,7 @@ def test_a_lone_broker_is_told_to_advertise_where_it_was_reached() -> None:
     snapshot.bootstrap = [probe("kafka.example", port=19092)]
     (remedy,) = (each.remedy for each in findings(snapshot) if each.kind == "advertised-refused")
     assert remedy.endswith("advertised.listeners=PLAINTEXT://kafka.example:19092")
-    assert "if it has ended" not in remedy
+    assert "if it is down" not in remedy
 
 
 def test_brokers_on_the_machine_of_the_client_may_advertise_localhost() -> None:
@@ -416,7 +415,7 @@ def test_an_internal_topic_that_follows_the_offsets_topic(is_barnabas, is_set):
     follows = is_barnabas and not is_set
     small = healthy()
     alone(small)
-    assert ["will wait forever" in text for text in configure(small)] == ([] if follows else [True])
+    assert ["cannot be created" in text for text in configure(small)] == ([] if follows else [True])
     grown = healthy()
     one_replica(grown)
     grown.topics = [msgspec.structs.replace(each, name="__transaction_state") for each in grown.topics[:1]]
@@ -449,7 +448,7 @@ def test_every_internal_topic_with_too_few_replicas_is_named(name):
     single = Topic(name=name, partitions=[Partition(number=0, leader=1, replicas=[1], isr=[1])])
     snapshot.topics = [*(each for each in snapshot.topics if each.name != name), single]
     (found,) = [each for each in findings(snapshot) if each.kind == "internal-topic-replicas"]
-    assert found.text.startswith(f"{name} has 1 replica") and name in found.remedy
+    assert found.text.startswith(f"topic {name} has only 1 replica") and name in found.remedy
 
 
 def remedy_of(snapshot, kind):
@@ -531,7 +530,7 @@ def test_a_voter_that_has_never_caught_up_is_not_behind_for_decades():
     voter(silent_ms=0, lag=40)(snapshot)
     snapshot.quorum.voters[2].caught_up_ms = -1
     (found,) = findings(snapshot)
-    assert found.text.endswith("not up to date since the leader was elected")
+    assert found.text.endswith("not been up to date since the leader was elected")
 
 
 @pytest.mark.parametrize(

@@ -58,7 +58,7 @@ def test_the_remedy_names_the_only_machine_that_cannot_connect():
     reached = ListenerHealth(2, "SOME", "replication", "kafka-2", 9092)
     snapshot.brokers[0].health = HealthStatus(HealthReport(listeners=(reached,)))
     [found] = find(snapshot)
-    assert "whether kafka-3 resolves that name" in found.remedy
+    assert "whether kafka-3 can resolve that name" in found.remedy
 
 
 def test_the_cause_comes_first_and_nobody_is_told_to_change_the_address():
@@ -66,7 +66,7 @@ def test_the_cause_comes_first_and_nobody_is_told_to_change_the_address():
     snapshot.brokers[1].probe.outcome = Outcome.TIMEOUT
     snapshot.brokers[0].health = HealthStatus(snapshot.brokers[0].health.report, Impairment(2, "why"))
     cause, effect = findings(snapshot)
-    assert "other replicas lead" in cause.text and "port 9092 is open" in effect.remedy
+    assert "leadership has moved" in cause.text and "port 9092 is open" in effect.remedy
 
 
 def test_the_ports_of_a_dead_node_that_nobody_can_fence_are_no_finding():

@@ -1,0 +1,72 @@
+"""Decides from a snapshot which nodes are up and which are down. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from admin.diagnosis.snapshot import Outcome, Snapshot
+from common.quantities import duration_text, pluralize
+
+SILENT_MS: Final = 10_000
+"""A node that has not fetched metadata for this long has lost contact with the active controller."""
+NO_RESPONSE: Final = (Outcome.REFUSED, Outcome.TIMEOUT, Outcome.NO_ROUTE, Outcome.SILENT, Outcome.UNKNOWN_NAME)
+
+
+class NodeStates(NamedTuple):
+    up: frozenset[int] = frozenset()
+    down: frozenset[int] = frozenset()
+
+    @property
+    def total(self) -> int:
+        return len(self.up) + len(self.down)
+
+    def __str__(self) -> str:
+        return f"{len(self.up)} of {pluralize(self.total, 'node')} up"
+
+
+def find_node_states(snapshot: Snapshot) -> NodeStates:
+    """Counts brokers and voters. A broker that only this machine cannot reach is up: its address may be wrong."""
+    listed = {each.id for each in snapshot.brokers}
+    voters = {each.id for each in snapshot.quorum.voters} if snapshot.quorum else set()
+    silent_voters = {each for each in voters if (measure_silence_ms(snapshot, each) or 0) > SILENT_MS}
+    unreachable = {each.id for each in snapshot.brokers if each.probe and each.probe.outcome in NO_RESPONSE}
+    has_answer = any(each.probe and each.probe.outcome is Outcome.ANSWERS for each in snapshot.brokers)
+    down = {each.id for each in snapshot.brokers if each.is_fenced}
+    down |= list_replica_holders(snapshot) - listed  # Older clusters do not list fenced brokers.
+    down |= silent_voters - listed - {each.id for each in (snapshot.quorum.observers if snapshot.quorum else ())}
+    # Without an active controller, nothing can fence a broker that has stopped.
+    down |= unreachable if snapshot.no_quorum and has_answer else unreachable & silent_voters
+    return NodeStates(frozenset((listed | voters) - down), frozenset(down))
+
+
+def list_replica_holders(snapshot: Snapshot) -> set[int]:
+    return {broker for topic in snapshot.topics for each in topic.partitions for broker in each.replicas}
+
+
+def measure_silence_ms(snapshot: Snapshot, node: int) -> float | None:
+    """Returns the time since a node last fetched metadata: infinite if it never has, and None if that is unknown."""
+    quorum = snapshot.quorum
+    fetched_ms = {each.id: each.last_fetch_ms for each in (*quorum.observers, *quorum.voters)} if quorum else {}
+    if quorum is None or node not in fetched_ms or fetched_ms.get(quorum.leader, -1) < 0:
+        return None
+    return float("inf") if fetched_ms[node] < 0 else max(0, fetched_ms[quorum.leader] - fetched_ms[node])
+
+
+def find_host(snapshot: Snapshot, node: int) -> str | None:
+    hosts = {each.id: each.host for each in snapshot.quorum.voters} if snapshot.quorum else {}
+    return (hosts | {each.id: each.host for each in snapshot.brokers}).get(node)
+
+
+def name_nodes(nodes: Sequence[int]) -> str:
+    *others, last = nodes
+    return f"nodes {', '.join(map(str, others))} and {last}" if others else f"node {last}"
+
+
+def describe_down_node(snapshot: Snapshot, node: int) -> str:
+    host, silence_ms = find_host(snapshot, node), measure_silence_ms(snapshot, node)
+    name = f"node {node} ({host})" if host else f"node {node}"
+    if silence_ms is None or silence_ms == float("inf"):
+        return f"{name} is down or unreachable"
+    state = "down or unreachable" if silence_ms > SILENT_MS else "down or still starting"
+    return f"{name} is {state} (last seen {duration_text(silence_ms // 1000)} ago)"

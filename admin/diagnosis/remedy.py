@@ -1,0 +1,42 @@
+"""Builds and reads the text of a remedy. Pure.
+
+A remedy has lines of advice and indented lines to copy: commands, or settings for a file. So a terminal shows each
+command on a line of its own, and the console can give it a Copy button.
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+INDENT: Final = "  "
+
+
+class RemedyLine(NamedTuple):
+    text: str
+    is_command: bool
+
+
+def advise(text: str, *commands: str) -> str:
+    """Returns a sentence of advice, followed by the commands that carry it out."""
+    # A name with a line break must not be able to start a line that looks like a command.
+    lines = [f"{text}:", *(f"{INDENT}{each}" for each in commands)]
+    return "\n".join(each.replace("\n", "\\n") for each in lines)
+
+
+def join_steps(*steps: str) -> str:
+    """Returns a remedy of several steps or alternatives. Empty ones are left out."""
+    return "\n".join(filter(None, steps))
+
+
+def split_remedy(remedy: str) -> list[RemedyLine]:
+    """Returns the lines of a remedy for display, with the advice as sentences."""
+    return [
+        RemedyLine(line.removeprefix(INDENT), True) if line.startswith(INDENT) else RemedyLine(as_sentence(line), False)
+        for line in remedy.split("\n")
+    ]
+
+
+def as_sentence(text: str) -> str:
+    """Adds a capital letter and a full stop. The text must begin with an ordinary word, never with a name."""
+    ends_with_setting = "=" in text.rpartition(" ")[2] and not text.endswith(")")
+    return text[:1].upper() + text[1:] + ("" if ends_with_setting or text.endswith((".", ":")) else ".")

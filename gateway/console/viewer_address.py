@@ -1,0 +1,33 @@
+"""Chooses the broker address that the console shows, and puts into the commands that it suggests. Pure.
+
+A node's console reaches the broker at an internal address, which often works only inside its container.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from ipaddress import ip_address
+from urllib.parse import urlsplit
+
+from client.addresses import Address
+
+
+def choose_viewer_address(advertised: Sequence[Address], host_header: str) -> Address:
+    """Returns the advertised address that is most likely to work on the machine of the browser.
+
+    The browser has reached this node by the name in its Host header, so a listener with that name works there too.
+    Otherwise, a loopback address suits only a browser that has used one. Ties keep the order of `advertised`.
+    """
+    try:
+        host = urlsplit(f"//{host_header}").hostname or ""
+    except ValueError:
+        host = ""
+    is_local = _is_loopback(host)
+    return min(advertised, key=lambda each: (each.host != host and not is_local, _is_loopback(each.host) != is_local))
+
+
+def _is_loopback(host: str) -> bool:
+    try:
+        return ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
