@@ -13,7 +13,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from admin.dead_letters.topics import DeadLetterTopic
-from admin.diagnosis.explain import dead_letters, queue, streams
+from admin.diagnosis.explain import dead_letters, queue, rejected_members, streams
 from admin.diagnosis.group_history import Rebalance
 from admin.diagnosis.node_pages import NodePages
 from admin.diagnosis.unstable_groups import recent_rebalances
@@ -81,6 +81,8 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     """The members that have not reached the target assignment. Classic groups do not report them."""
     stopped: list[str] | UnsetType = UNSET
     """The static members that have stopped. Classic groups do not report them."""
+    rejected: list[rejected_members.RejectedMember] | UnsetType = UNSET
+    """The members that it has recently rejected because of a setting."""
     rebalanced_ms: int | None = None
     generation: int | None = None
     joined: list[str] | None = None
@@ -115,9 +117,9 @@ class GroupFacts(msgspec.Struct, kw_only=True):
 def collect_facts(client: Client, name: str, asked_ms: int, pages: NodePages) -> GroupFacts:
     group = find_group(client, name)
     if group is None:
-        raise ClientError(
-            f"There is no group {name}: it never existed, was deleted, or has expired (`{command('group', 'list')}`)"
-        )
+        text = f"There is no group {name}: it never existed, was deleted, or has expired (`{command('group', 'list')}`)"
+        # A group whose first member is rejected may never come to exist.
+        raise ClientError("\n".join([text, *rejected_members.sentences(rejected_members.collect_facts(client, name))]))
     facts = GroupFacts(
         group=name,
         asked_ms=asked_ms,
@@ -133,6 +135,7 @@ def collect_facts(client: Client, name: str, asked_ms: int, pages: NodePages) ->
             if group.type not in (SHARE, STREAMS)
         ],
         stopped=[each.name for each in group.members if each.epoch == STOPPED_STATIC_EPOCH] or UNSET,
+        rejected=rejected_members.collect_facts(client, name, group.coordinator.id) or UNSET,
     )
     _add_rebalances(facts, _rebalances(client, name))
     page = pages.of(facts.coordinator)

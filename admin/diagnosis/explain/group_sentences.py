@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec import UNSET
 
-from admin.diagnosis.explain import dead_letters, queue, streams
+from admin.diagnosis.explain import dead_letters, queue, rejected_members, streams
 from admin.diagnosis.explain.group import GroupFacts, Lag
 from admin.diagnosis.finding import some
 from admin.diagnosis.unstable_groups import RESTLESS
@@ -29,6 +29,7 @@ def sentences(facts: GroupFacts, *, is_for_console: bool = False) -> Iterator[st
     members = pluralize(len(facts.members), "member") if facts.members else "no members"
     subject = facts.group if facts.type is UNSET else f"The {facts.type} group {facts.group}"
     yield f"{subject} is {facts.state}, with {members}; its coordinator is broker {facts.coordinator}."
+    yield from rejected_members.sentences(facts.rejected or ())
     yield from _describe_rebalances(facts)
     if facts.left and facts.members and facts.reason is None and not is_for_console:
         yield "To see whether a member left or timed out, give the address of the coordinator's metrics (--metrics)."
