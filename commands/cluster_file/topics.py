@@ -11,6 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from admin.settings import SOURCES, config_error_hints, key_table, without_listener
+from admin.topic_changes import check_added_partitions
 from client.client import ANYONE, Client
 from client.configs import BROKER, GROUP, TOPIC, Entry, Resource, alter_configs, describe_configs
 from client.errors import ClientError, RefusedError
@@ -293,6 +294,7 @@ class TopicPlanner:
         replicas = replica_counts(self._client, self._existing.values()) if names else {}
         differing = [name for name in names if not self._has_size(name, replicas[name])]
         steps: Steps = []
+        added: dict[str, range] = {}
         for name, outcome in self._client.map_outcomes(
             lambda each: self._change_size(each, replicas[each]), differing
         ).items():
@@ -300,7 +302,11 @@ class TopicPlanner:
                 if isinstance(outcome, ClientError):
                     raise outcome
                 steps += outcome
+                if outcome:
+                    added[name] = range(len(self._existing[name].partitions), self._wanted.topics[name].partitions or 0)
         self._plan.steps += self._together(steps)
+        for name, warnings in check_added_partitions(self._client, added).items():
+            self._plan.warnings += [f"{self._wanted.topics[name].place}: topic {name}: {each}" for each in warnings]
 
     def _has_size(self, name: str, replicas: set[int]) -> bool:
         topic, count = self._wanted.topics[name], len(self._existing[name].partitions)

@@ -8,6 +8,7 @@ from typing import Final
 
 from admin.ineffective_settings import check_group_settings, find_ineffective_changes
 from admin.settings import config_error_hints, known_keys, without_listener
+from admin.topic_changes import check_compaction
 from client.client import Client
 from client.configs import BROKER, DEFAULT, STATIC, TOPIC, Entry, Resource, alter_configs, describe_configs
 from client.name_matching import is_pattern, match_names, unknown_name_error
@@ -92,6 +93,8 @@ def _run_change(options: argparse.Namespace) -> int:
 
         def change(resource: Resource) -> list[Row]:
             problems = find_ineffective_changes(client, options.kind, resource, settings, removed)
+            if options.kind == "topic":
+                problems += check_compaction(client, resource.name, settings)
             with config_error_hints(options.kind, {**settings, **dict.fromkeys(removed)}):
                 alter_configs(client, resource, settings, removed)
             warn(*problems, *_risks_for_internal_topic(options.kind, resource.name, settings))

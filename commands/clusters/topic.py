@@ -269,6 +269,7 @@ def _run_create(options: argparse.Namespace) -> int:
 
 def _run_alter(options: argparse.Namespace) -> int:
     from admin.ineffective_settings import find_ineffective_changes
+    from admin.topic_changes import check_added_partitions, check_compaction
     from client.configs import TOPIC, Resource, alter_configs
 
     settings = dict(options.settings)
@@ -276,21 +277,33 @@ def _run_alter(options: argparse.Namespace) -> int:
         usage_error(options, "name a change: -c KEY=VALUE, --unset KEY, or --partitions N")
     attempts = Attempts()
     with client_of(options) as client:
+        names = _find_topics(client, options.names)
+        at_risk = check_added_partitions(client, _list_new_partitions(client, names, options.partitions))
 
         def alter(name: str) -> list[Row]:
             if settings or options.unset:
                 resource = Resource(TOPIC, name)
                 problems = find_ineffective_changes(client, "topic", resource, settings, options.unset)
+                problems += check_compaction(client, name, settings)
                 with config_error_hints("topic", {**settings, **dict.fromkeys(options.unset)}):
                     alter_configs(client, resource, settings, options.unset)
                 warn(*problems)
             if options.partitions is not None:
                 add_partitions(client, {name: options.partitions})
+                warn(*(f"{name}: {each}" for each in at_risk.get(name, ())))
             return [{"topic": name, "result": "changed"}]
 
-        rows = attempts.run_each(client, alter, _find_topics(client, options.names))
+        rows = attempts.run_each(client, alter, names)
     show(rows, (Column("topic"), Column("result")), output_format(options))
     return attempts.code
+
+
+def _list_new_partitions(client: Client, names: Collection[str], count: int | None) -> dict[str, range]:
+    """Returns the numbers of the partitions that each topic gets if it grows to `count`."""
+    if count is None:
+        return {}
+    topics = [each for each in all_topics(client) if each.name in names]
+    return {each.name: new for each in topics if (new := range(len(each.partitions), count))}
 
 
 def _run_delete(options: argparse.Namespace) -> int:

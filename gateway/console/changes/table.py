@@ -6,14 +6,14 @@ from typing import Final
 
 from gateway.console.changes import acls, groups, quotas, records, schemas, topics, transactions, users
 from gateway.console.changes.change import FormAction, no_context
-from gateway.console.views.topics import before_deletion, one_topic
+from gateway.console.views.topics import before_deletion
 from gateway.console.views.transactions import one_transaction
 
 CHANGES: Final = (
     FormAction("/new-topic", "topics/new.html", no_context, topics.create, "created"),
     FormAction("/topics/{topic}/delete", "topics/delete.html", before_deletion, topics.delete_topic, "deleted"),
     FormAction("/topics/{topic}/empty", "topics/empty.html", before_deletion, topics.empty, "deleted"),
-    FormAction("/topics/{topic}/extend", "topics/extend.html", one_topic, topics.extend, "saved"),
+    FormAction("/topics/{topic}/extend", "topics/extend.html", topics.before_extension, topics.extend, "saved"),
     FormAction("/topics/{topic}/setting", "topics/setting.html", topics.one_setting, topics.change_setting, "saved"),
     FormAction("/topics/{topic}/produce", "topics/produce.html", records.draft, records.write, "written"),
     FormAction("/group/offsets", "groups/offsets.html", groups.offsets_form, groups.set_offsets, "saved"),

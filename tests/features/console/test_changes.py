@@ -37,6 +37,15 @@ def create(served: Served, name: str, **fields: str) -> None:
         await_leaders(client, name)
 
 
+def test_forms_warn_of_changes_that_can_cost_records(served: Served) -> None:
+    create(served, "parcels")
+    assert "Warning" not in ask(served.app, "/topics/parcels/extend").text
+    with served.connect() as client:
+        commit(client, "<b>nightly", {TopicPartition("parcels", 0): 0})
+    assert "the group &lt;b&gt;nightly (stopped" in ask(served.app, "/topics/parcels/extend").text
+    assert "records without a key" in ask(served.app, "/topics/parcels/setting?key=cleanup.policy").text
+
+
 def test_a_topic_is_created_changed_and_deleted(served: Served) -> None:
     create(served, "letters", partitions="2", policy="compact", settings="retention.ms = 90s\r\n")
     assert "letters" in ask(served.app, "/topics").text

@@ -1,0 +1,116 @@
+"""Warns of changes to a topic that succeed, but can make applications miss records."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import suppress
+from typing import Final, NamedTuple
+
+from client.advice import command
+from client.any_group import find_group
+from client.client import Client
+from client.configs import TOPIC, Resource, describe_broker_configs, describe_configs
+from client.errors import ClientError
+from client.groups import CLASSIC, SHARE, Group, committed, list_all_groups
+from common.listing import some_of
+
+TIMEOUT_S: Final = 5.0
+COMMIT_KEY: Final = "barnabas.new.partitions.commit.enable"
+POLICY_KEY: Final = "cleanup.policy"
+COMPACTION_WARNING: Final = (
+    "compaction removes all existing records without a key, and producers can no longer write such records"
+)
+_MAY_SKIP: Final = "may skip the first records of the new partitions, unless auto.offset.reset is earliest"
+
+
+def check_compaction(client: Client, topic: str, settings: Mapping[str, str]) -> list[str]:
+    """Returns a warning if the settings turn compaction on. Call it before the change."""
+    if not _compacts(settings.get(POLICY_KEY)):
+        return []
+    resource = Resource(TOPIC, topic)
+    with suppress(ClientError), client.timeout(TIMEOUT_S):  # A policy that cannot be read may change.
+        if any(_compacts(each.value) for each in describe_configs(client, [resource], keys=[POLICY_KEY])[resource]):
+            return []
+    return [f"{topic}: {COMPACTION_WARNING}"]
+
+
+def _compacts(policy: str | None) -> bool:
+    return "compact" in (word.strip() for word in (policy or "").split(","))
+
+
+class _Reader(NamedTuple):
+    """A group, with the topics that it reads."""
+
+    id: str
+    has_members: bool
+    committed: set[str]
+    subscribed: set[str]
+
+
+def check_added_partitions(client: Client, added: Mapping[str, range | None]) -> dict[str, list[str]]:
+    """Returns warnings about the groups that may skip records in new partitions, by topic. Call it before the change.
+
+    `added` has the numbers of each topic's new partitions, or None if they are not chosen yet. A Barnabas coordinator
+    commits their start for the groups that subscribe to the topic and have committed in it; this names the others."""
+    if not added:
+        return {}
+    try:
+        with client.timeout(TIMEOUT_S):
+            brokers = sorted(client.retry(client.view).nodes)
+            configs = describe_broker_configs(client, brokers, keys=[COMMIT_KEY])
+            readers = _find_readers(client)
+    except ClientError as error:
+        text = f"a group that is stopped or uses assign() {_MAY_SKIP}. The groups could not be checked: {error}"
+        return {topic: [text] for topic in added}
+    values = {broker: {each.name: each.value for each in entries} for broker, entries in configs.items()}
+    lacking = [broker for broker in brokers if values[broker].get(COMMIT_KEY) != "true"]
+    return {topic: list(_describe_uncovered(topic, new, readers, lacking)) for topic, new in added.items()}
+
+
+def _find_readers(client: Client) -> list[_Reader]:
+    def describe(group_id: str) -> _Reader:
+        group, topics = find_group(client, group_id), {each.topic for each in committed(client, group_id)}
+        if group is None or not group.members:
+            return _Reader(group_id, False, topics, set())
+        # A classic group hides its subscriptions during a rebalance, and mostly keeps them.
+        is_hidden = group.type == CLASSIC and group.state != "Stable"
+        return _Reader(group_id, True, topics, topics if is_hidden else _list_subscribed(group))
+
+    # The coordinator of a share group sets the start of new partitions itself.
+    ids = [each.id for each in list_all_groups(client) if each.reads_topics and each.type != SHARE]
+    return list(client.map(describe, ids))
+
+
+def _list_subscribed(group: Group) -> set[str]:
+    if group.topology is not None:
+        return {topic for topics in group.topology.inputs.values() for topic in topics}
+    return {
+        topic for member in group.members for topic in (*member.subscribed, *(each.topic for each in member.assignment))
+    }
+
+
+def _describe_uncovered(
+    topic: str, new: range | None, readers: Collection[_Reader], lacking: list[int]
+) -> Iterator[str]:
+    running = [each for each in readers if topic in each.subscribed]
+    others = [each for each in readers if topic in each.committed - each.subscribed]
+    if lacking and running:
+        yield (
+            f"{_name(running)} {_MAY_SKIP}: broker {some_of(lacking)} does not commit their start, which needs "
+            f"Barnabas 0.8 with {COMMIT_KEY}=true"
+        )
+    elif uncommitted := [each for each in running if topic not in each.committed]:
+        yield f"{_name(uncommitted)} (no committed offsets in this topic) {_MAY_SKIP}"
+    if unsubscribed := [each for each in others if each.has_members]:
+        yield f"{_name(unsubscribed)} (not subscribed to this topic now) {_MAY_SKIP}"
+    if stopped := [each for each in others if not each.has_members]:
+        remedy = "Once the partitions exist, set the offsets there to the start"
+        if new is not None:
+            partitions = f"--topic={topic}:{','.join(map(str, new))}"
+            remedy += f"{' for each group' * (len(stopped) > 1)}: "
+            remedy += command("group", "seek", partitions, "--to=start", names=[stopped[0].id])
+        yield f"{_name(stopped)} (stopped, or using assign()) {_MAY_SKIP}. {remedy}"
+
+
+def _name(readers: Collection[_Reader]) -> str:
+    return f"the group{'s' * (len(readers) > 1)} {some_of([each.id for each in readers])}"
