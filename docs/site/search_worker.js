@@ -70,6 +70,11 @@ function indexTerms(text) {
   });
 }
 
+function usualLength(field) {
+  const lengths = sections.map((each) => each.fields[field].length).filter(Boolean);
+  return lengths.reduce((sum, each) => sum + each, 0) / lengths.length;
+}
+
 function setUp({ config, docs }) {
   for (const group of config.synonyms) {
     const terms = group.map((phrase) => splitWords(phrase).map(stem).join(" "));
@@ -90,6 +95,10 @@ function setUp({ config, docs }) {
     };
     builder.add({ id, ...section.fields });
   });
+  // Most sections have no keywords or links. In Lunr's own average they would make all others look too long.
+  builder.calculateAverageFieldLengths = () => {
+    builder.averageFieldLength = Object.fromEntries(Object.keys(FIELD_BOOSTS).map((name) => [name, usualLength(name)]));
+  };
   index = builder.build();
 }
 
