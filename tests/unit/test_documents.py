@@ -117,6 +117,13 @@ def test_the_figures_of_the_readme_are_on_the_page_that_it_links_to() -> None:
         assert set(FIGURE.findall(claim)) <= _figures((ROOT / page).read_text()), claim
 
 
+def test_upgrade_notes_come_first_in_their_release() -> None:
+    releases = (ROOT / "CHANGELOG.md").read_text().split("\n## ")[1:]
+    with_notes = [each.partition("\n\n") for each in releases if re.search(r"^### .*upgrad", each, re.M | re.I)]
+    assert {title.split()[0] for title, _, _ in with_notes} >= {"0.5.0", "0.6.0", "0.7.0"}
+    assert [title for title, _, text in with_notes if not text.startswith("### Before you upgrade\n")] == []
+
+
 def test_the_index_links_to_every_page() -> None:
     linked = set(re.findall(r"\]\(([\w/-]+)\.md", (ROOT / "docs" / "README.md").read_text()))
     assert PAGES.keys() - linked == {"README"}
