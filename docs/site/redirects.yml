@@ -59,7 +59,7 @@ repair-internals: internals/repair
 rest: develop/rest
 rest-reference: reference/rest
 restore: fix/restore
-restore-internals: internals/restore
+restore-internals: internals/backup
 safeguards: fix/safeguards
 schemas: develop/schemas
 schemas-reference: reference/schemas
@@ -71,7 +71,7 @@ sql: develop/sql
 sql-types: internals/sql-types
 testing: develop/testing
 tiering: run/tiering
-tiering-internals: internals/tiering
+tiering-internals: run/tiering
 troubleshooting: fix/troubleshooting
 tutorial: start/tutorial
 upgrade: run/upgrade

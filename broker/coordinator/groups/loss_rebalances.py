@@ -7,6 +7,15 @@ A rebalance has costs. It waits for dead members, and returns partitions without
 `auto.offset.reset`, which can skip records. So groups that correct their own positions are left alone, and one that
 lacks an offset rebalances only if it has provably read lost records. Before that, its empty partitions get their start
 as an offset, and it has time to commit what arrived in the others while its members were reconnecting.
+
+The first matching rule applies:
+
+1. A cooperative group never rebalances, because its members would keep their positions.
+2. Nor does one that subscribes to a missing topic, because some clients would then assign no partitions.
+3. Nor does one of only Java, librdkafka or franz-go consumers. The exception is one that has committed in every
+   partition, always without a leader epoch: only a rebalance separates its old commits from new ones.
+4. A group that has committed in every partition rebalances at once.
+5. Any other does only if a committed offset is beyond the log's new end.
 """
 
 from __future__ import annotations

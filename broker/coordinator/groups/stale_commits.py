@@ -14,6 +14,9 @@ leader epoch says whether it is stale.
 A member may not have committed anything before that rebalance. So when the first generation with the new topic asks for
 an offset that is missing, it gets 0. That answer is not stored, or a group that never commits would return to 0 at
 every restart.
+
+Current versions of Java, librdkafka and franz-go find the new start by themselves. Their groups rebalance only if the
+new topic has more partitions than the old one.
 """
 
 from __future__ import annotations

@@ -4,6 +4,9 @@ Where no second replica protects a transaction, the disk does. The order of the 
 power failure: records and offsets, the decision, the markers, the completion. The flusher combines the syncs of
 concurrent transactions. A step is skipped only if a leader's recovery point shows that its sync has happened. Settings
 are no evidence: they differ between nodes, and may change during a transaction.
+
+The first step always takes a round trip to the leaders, because the coordinator sees neither the transaction's last
+writes nor the settings that each leader had for them. With one replica, adding partitions waits for a sync too.
 """
 
 from __future__ import annotations

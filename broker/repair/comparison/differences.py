@@ -2,6 +2,9 @@
 
 A partition has one difference at a time, and it may hide later ones. So when its offset no longer differs, it is
 *ending*: it stays until the rest of the log has been compared with every other replica.
+
+A difference stays while a broker of one side is down, and while retention has removed its offset from only some
+replicas. The comparison of the rest waits for replicas that are down or out of sync.
 """
 
 from __future__ import annotations
