@@ -18,7 +18,7 @@ from broker.coordinator.groups.classic.membership import Membership
 from broker.coordinator.groups.counters import GroupCounters
 from broker.coordinator.groups.expiry import DeletedTopics, OffsetExpiry
 from broker.coordinator.groups.group import STREAMS_RECORD_TYPES, Group, Groups, LazyGroupManager
-from broker.coordinator.groups.loss_rebalances import FindEmpty, LossRebalances
+from broker.coordinator.groups.loss_rebalances import LossRebalances
 from broker.coordinator.groups.lost_offsets import LostOffsets
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.new_partitions import NewPartitionCommits
@@ -28,6 +28,7 @@ from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetAndMetadata, Offs
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.groups.stale_commits import StaleCommits
 from broker.coordinator.groups.topic_growth import TopicGrowth
+from broker.coordinator.groups.uncommitted_partitions import FindEmpty, UncommittedPartitions
 from broker.coordinator.runtime.shard import CoordinatorResult, ShardTimers
 from broker.environment.environment import Clock
 from broker.metadata.losses import Losses
@@ -94,7 +95,18 @@ class GroupShard:
         """The offset after the last record that was replayed."""
         self.groups = Groups()
         self.new_partitions = NewPartitionCommits(self.groups, self.store, topics, growth, settings, losses, timers)
-        self.classic = ClassicGroups(self.groups, topics, settings, timers, new_id, counters, self._has_all_offsets)
+        uncommitted = UncommittedPartitions(self.store, topics, losses, find_empty)
+        self.classic = ClassicGroups(
+            self.groups,
+            topics,
+            settings,
+            timers,
+            new_id,
+            counters,
+            self._has_all_offsets,
+            uncommitted,
+            self.new_partitions.is_due,
+        )
         self.consumer = ConsumerGroups(
             self.groups,
             self.classic.member_epochs,
@@ -114,7 +126,7 @@ class GroupShard:
             *(kind.decoded_record_types for kind in self.groups.kinds)
         )
         self._stale_commits: StaleCommits = StaleCommits(self.classic, self.consumer, self.store, topics, timers)
-        rebalances = LossRebalances(losses, self.store, self.classic, topics, timers, find_empty)
+        rebalances = LossRebalances(losses, self.store, self.classic, topics, timers, uncommitted)
         self._lost_offsets = LostOffsets(losses, self.store, self.classic, rebalances, timers)
         self.offsets = OffsetRequests(
             self.groups,
@@ -254,6 +266,11 @@ class GroupShard:
 
     def on_topics_created(self) -> None:
         self._stale_commits.schedule_rebalances()
+        self.classic.growth.on_topics_changed()
+
+    def on_partitions_added(self) -> None:
+        self.share.initialize_added_partitions()
+        self.classic.growth.on_topics_changed()
 
     def on_topics_deleted(self, topics: Mapping[str, Sequence[Uuid]]) -> None:
         """Removes the offsets of topics that exist no more. Each name comes with the ids that it had."""

@@ -6,7 +6,8 @@ it. It reads that offset only when a rebalance begins a new *generation* of its 
 A rebalance has costs. It waits for dead members, and returns partitions without a committed offset to
 `auto.offset.reset`, which can skip records. So groups that correct their own positions are left alone, and one that
 lacks an offset rebalances only if it has provably read lost records. Before that, its empty partitions get their start
-as an offset, and it has time to commit what arrived in the others while its members were reconnecting.
+as an offset, and it has time to commit what arrived in the others while its members were reconnecting
+(uncommitted_partitions.py).
 
 The first matching rule applies:
 
@@ -20,34 +21,28 @@ The first matching rule applies:
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupState
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
-from broker.coordinator.groups.offset_records import build_offset_record
-from broker.coordinator.groups.offsets import OffsetAndMetadata, OffsetKey, OffsetStore
+from broker.coordinator.groups.offsets import OffsetStore
+from broker.coordinator.groups.uncommitted_partitions import (
+    COOPERATIVE_ASSIGNOR,
+    EmptyLookup,
+    UncommittedPartitions,
+    choose_commit_wait_ms,
+)
 from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers
 from broker.metadata.losses import RECENT_MS, Losses
-from protocol.coordinator.serde import CoordinatorRecord
 from protocol.extensions.log_recovery import Loss
-from protocol.ids import TopicPartition, Uuid
 
 if TYPE_CHECKING:
     from broker.coordinator.groups.classic.classic_groups import ClassicGroups
 
 CHECK_INTERVAL_MS: Final = 1000
-COMMIT_WAIT_MAX_MS: Final = 30_000
-"""Members reconnect within their session timeout, but what they read during the wait, they read again afterwards."""
-OFFSETS_PER_CHECK_MAX: Final = 1000
-"""They are written as one batch."""
-COOPERATIVE_ASSIGNOR: Final = "cooperative-sticky"
-
-FindEmpty: TypeAlias = Callable[[Iterable[TopicPartition]], asyncio.Future[dict[TopicPartition, int]]]
-"""Returns the start offsets of those partitions that have no records."""
 
 
 @dataclass(slots=True)
@@ -58,8 +53,7 @@ class _OldGeneration:
     id: int
     since_ms: int
     wait_ms: int = 0
-    lookup: tuple[dict[TopicPartition, Uuid], asyncio.Future[dict[TopicPartition, int]]] | None = None
-    """The partitions that lacked an offset, with their topic ids, and the empty ones among them."""
+    lookup: EmptyLookup | None = None
 
 
 class LossRebalances:
@@ -72,14 +66,14 @@ class LossRebalances:
         classic: ClassicGroups,
         topics: TopicMetadataCache,
         timers: ShardTimers,
-        find_empty: FindEmpty,
+        uncommitted: UncommittedPartitions,
     ) -> None:
         self._losses = losses
         self._store = store
         self._classic = classic
         self._topics = topics
         self._timers = timers
-        self._find_empty = find_empty
+        self._uncommitted = uncommitted
         self.by_group: dict[str, _OldGeneration] = {}
 
     def forget_deleted_groups(self) -> None:
@@ -103,8 +97,7 @@ class LossRebalances:
         old = self._find(group.group_id)
         if old is None or old.id != group.generation_id:
             old = self.by_group[group.group_id] = _OldGeneration(group, group.generation_id, since_ms)
-        session_ms = max((each.session_timeout_ms for each in group.members.values()), default=0)
-        old.wait_ms = min(session_ms, COMMIT_WAIT_MAX_MS)
+        old.wait_ms = choose_commit_wait_ms(group)
         self._schedule_check(group.group_id, 0)
 
     def stop_waiting(self, group_id: str) -> None:
@@ -141,12 +134,14 @@ class LossRebalances:
             return NOTHING
         if old.group.state not in (GroupState.STABLE, GroupState.COMPLETING_REBALANCE):
             return NOTHING
-        missing = self._find_uncommitted(old.group)
-        if records := self._commit_empty(old, missing, now_ms):
-            self._schedule_check(group_id, 0)
-            return CoordinatorResult(None, records)
+        missing = self._uncommitted.find(old.group)
+        if old.lookup is not None and old.lookup.starts.done():
+            lookup, old.lookup = old.lookup, None
+            if records := self._uncommitted.commit_empty(group_id, lookup, missing, now_ms):
+                self._schedule_check(group_id, 0)
+                return CoordinatorResult(None, records)
         if missing and old.wait_ms > 0:
-            old.lookup = old.lookup or (missing, self._find_empty(missing))
+            old.lookup = old.lookup or self._uncommitted.look_up(missing)
             old.wait_ms -= CHECK_INTERVAL_MS
             self._schedule_check(group_id, CHECK_INTERVAL_MS)
             return NOTHING
@@ -154,34 +149,3 @@ class LossRebalances:
             del self.by_group[group_id]
             return NOTHING
         return self._classic.rebalances.reload_offsets(old.group, "a subscribed topic may have lost records", now_ms)
-
-    def _find_uncommitted(self, group: ClassicGroup) -> dict[TopicPartition, Uuid]:
-        """Returns the subscribed partitions that have no committed offset, with their topic ids."""
-        topics = filter(None, map(self._topics.image.by_name.get, sorted(group.subscribed_topics or ())))
-        return {
-            TopicPartition(topic.name, index): topic.id
-            for topic in topics
-            for index in topic.partitions
-            if all(each.committed_offset < 0 for each in self._store.all_of(group.group_id, topic.name, index))
-        }
-
-    def _commit_empty(
-        self, old: _OldGeneration, missing: dict[TopicPartition, Uuid], now_ms: int
-    ) -> list[CoordinatorRecord]:
-        """Returns the records that commit the start offsets of the empty partitions among `missing`.
-
-        In an empty partition, the start is also the end, so the member must be there whatever its `auto.offset.reset`.
-        In any other, the coordinator cannot know its position."""
-        if old.lookup is None or not old.lookup[1].done():
-            return []
-        (topic_ids, found), old.lookup = old.lookup, None
-        starts = {} if found.cancelled() else found.result()
-        partitions = [each for each in starts if missing.get(each) == topic_ids[each]]
-        return [
-            build_offset_record(
-                OffsetKey(old.group.group_id, *each),
-                OffsetAndMetadata(starts[each], topic_id=topic_ids[each]),
-                self._losses.choose_commit_time(now_ms),
-            )
-            for each in partitions[:OFFSETS_PER_CHECK_MAX]
-        ]

@@ -36,7 +36,7 @@ from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import TopicPartition
 from protocol.messages.describe_groups import DescribeGroupsResponse
-from protocol.messages.join_group import JoinGroupResponse
+from protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
 from protocol.messages.sync_group import SyncGroupResponse
 
 
@@ -81,8 +81,8 @@ class ClassicGroup:
     awaiting_join_count: int = 0
     pending_join_members: dict[str, None] = field(default_factory=dict)
     """Ids that were given out with MEMBER_ID_REQUIRED and have not joined yet, in order."""
-    waiting_joins: dict[int, tuple[str, JoinReply]] = field(default_factory=dict)
-    """The member ids and replies of the requests that wait for the members' protocols (waiting_joins.py)."""
+    waiting_joins: dict[int, tuple[JoinGroupRequest, JoinReply]] = field(default_factory=dict)
+    """The requests that wait for the members' protocols (waiting_joins.py)."""
     has_asked_for_protocols: bool = False
     pending_sync_members: dict[str, None] = field(default_factory=dict)
     assigned_generation: int = -1
@@ -90,6 +90,10 @@ class ClassicGroup:
     subscribed_topics: frozenset[str] | None = None
     """The topics that members use. None if they are not known: the members are no consumers, or the metadata of
     one of them cannot be read."""
+    checked_sizes: dict[str, int] = field(default_factory=dict)
+    """The number of partitions of each subscribed topic that need no further rebalance (growth_rebalances.py)."""
+    may_lack_leader: bool = False
+    """Whether the leader of this generation may not know that it leads, so that nobody watches for new partitions."""
     has_new_member: bool = False
     """Whether a member has joined since the initial rebalance was last delayed."""
     awaits_resets: bool = False
@@ -132,6 +136,8 @@ class ClassicGroup:
             if member.group_instance_id is not None:
                 group.static_members[member.group_instance_id] = member.member_id
         group.subscribed_topics = group.compute_subscribed_topics()
+        # Only a static member's return replaces a leader, or downgrades a group, without a rebalance.
+        group.may_lack_leader = bool(group.static_members)
         return group
 
     # ---- properties
@@ -404,7 +410,9 @@ class ClassicGroup:
         self.member_epochs = {}
         self.outdated_reason = None
         self.protocol_name = self.select_protocol() if self.members else None
-        self.subscribed_topics = self.compute_subscribed_topics()
+        topics = self.subscribed_topics = self.compute_subscribed_topics()
+        self.checked_sizes = {name: size for name, size in self.checked_sizes.items() if name in (topics or ())}
+        self.may_lack_leader = False
         self.transition_to(GroupState.COMPLETING_REBALANCE if self.members else GroupState.EMPTY, now_ms)
         self.pending_sync_members.clear()
 
@@ -448,10 +456,12 @@ class ClassicGroup:
             self.respond_to_join(member, JoinGroupResponse(error_code=error, member_id=member.member_id))
             self.respond_to_sync(member, SyncGroupResponse(error_code=error))
 
-    def fail_waiting_joins(self, error: ErrorCode) -> None:
-        waiting, self.waiting_joins = self.waiting_joins, {}
-        for member_id, reply in waiting.values():
-            reply(JoinGroupResponse(error_code=error, member_id=member_id))
+    def fail_waiting_joins(self, error: ErrorCode, group_instance_id: str | None = None) -> None:
+        """Answers the waiting requests with an error: all of them, or those of one static member."""
+        for number, (request, reply) in list(self.waiting_joins.items()):
+            if group_instance_id in (None, request.group_instance_id):
+                del self.waiting_joins[number]
+                reply(JoinGroupResponse(error_code=error, member_id=request.member_id))
 
     def park_sync(self, member: ClassicMember, reply: SyncReply) -> None:
         self.respond_to_sync(member, SyncGroupResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS))

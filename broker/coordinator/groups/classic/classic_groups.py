@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupState
+from broker.coordinator.groups.classic.growth_rebalances import GrowthRebalances
 from broker.coordinator.groups.classic.membership import Membership
 from broker.coordinator.groups.classic.rebalances import ClassicRebalancer
 from broker.coordinator.groups.classic.waiting_joins import WaitingJoins
@@ -16,6 +17,7 @@ from broker.coordinator.groups.counters import GroupCounters
 from broker.coordinator.groups.group import Groups
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
+from broker.coordinator.groups.uncommitted_partitions import UncommittedPartitions
 from broker.coordinator.runtime.shard import ShardTimers
 from protocol.coordinator.group import GroupMetadataKey, GroupMetadataValue
 from protocol.coordinator.serde import record_types_of
@@ -35,6 +37,8 @@ class ClassicGroups:
         new_id: Callable[[], str],
         counters: GroupCounters,
         has_all_offsets: Callable[[ClassicGroup], bool],
+        uncommitted: UncommittedPartitions,
+        has_due_commits: Callable[[str], bool],
     ) -> None:
         """`all_groups` has those of other kinds as well; `new_id` makes the random part of member ids."""
         self.groups: dict[str, ClassicGroup] = {}
@@ -43,6 +47,7 @@ class ClassicGroups:
         self.member_epochs: dict[str, dict[str, int]] = {}
         """For each consumer group that is being downgraded: the epochs of its members."""
         self.rebalances = ClassicRebalancer(self.groups, settings, timers, counters, has_all_offsets)
+        self.growth = GrowthRebalances(self.groups, self.rebalances, topics, timers, uncommitted, has_due_commits)
         waiting = WaitingJoins(self.rebalances, timers)
         self.membership = Membership(self.groups, all_groups, self.rebalances, waiting, topics, settings, new_id)
 
@@ -92,6 +97,7 @@ class ClassicGroups:
         self.groups[group.group_id] = group
         for member in group.members.values():
             self.rebalances.start_session(group, member)
+        self.growth.on_opened(group)
         # No member can have joined yet, so `prepare` makes no records.
         if group.is_rebalance_due:
             self.rebalances.prepare_rebalance(group, "the last member of the consumer protocol has gone", now_ms)

@@ -4,14 +4,15 @@ The fields of GroupMetadataValue are persistent; `awaiting_join`, `awaiting_sync
 Counterpart: ClassicGroupMember.
 
 Of the metadata that consumers send to one another, the coordinator reads only the subscribed topics and the assigned
-partitions: offsets of topics in use neither expire nor can be deleted, and a static member must get a current
-assignment. Every version of both begins with version 0, so only that is read. Counterpart: ConsumerProtocol.
+and owned partitions: offsets of topics in use neither expire nor can be deleted, and every partition needs an owner.
+Every version begins with version 0, so only that is read where it is enough. Counterpart: ConsumerProtocol.
 """
 
 from __future__ import annotations
 
 import struct
 from collections.abc import Callable, Collection, Iterable
+from contextlib import suppress
 from dataclasses import KW_ONLY, dataclass
 from typing import Final, NamedTuple, TypeAlias
 
@@ -21,6 +22,7 @@ from protocol.messages.describe_groups import DescribeGroupsResponse
 from protocol.messages.join_group import JoinGroupResponse
 from protocol.messages.sync_group import SyncGroupResponse
 from protocol.schema import decode
+from protocol.versioned import decode_versioned
 
 JoinReply: TypeAlias = Callable[[JoinGroupResponse], None]
 SyncReply: TypeAlias = Callable[[SyncGroupResponse], None]
@@ -152,6 +154,16 @@ def subscribed_topics(metadata: Iterable[bytes | None]) -> frozenset[str] | None
         except DecodeError:
             return None
     return frozenset(topics)
+
+
+def owned_partitions(metadata: Iterable[bytes | None]) -> set[tuple[str, int]]:
+    """Returns the partitions that members owned when they joined. Only cooperative members keep any until then."""
+    owned: set[tuple[str, int]] = set()
+    for each in filter(None, metadata):
+        with suppress(DecodeError):
+            subscription, _ = decode_versioned(ConsumerProtocolSubscription, each, allow_newer=True)
+            owned.update((topic.topic, index) for topic in subscription.owned_partitions for index in topic.partitions)
+    return owned
 
 
 def assigned_partitions(assignments: Iterable[bytes]) -> dict[str, set[int]] | None:

@@ -78,13 +78,16 @@ class Membership:
             if member_id != UNKNOWN_MEMBER_ID:
                 return _refuse_join(reply, member_id, ErrorCode.UNKNOWN_MEMBER_ID)
             return self._join_new_group(client, request, reply, now_ms, [] if present is None else present.deletion())
+        if request.group_instance_id is not None:
+            # The request of a process that has stopped meanwhile would fence its successor.
+            group.fail_waiting_joins(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, request.group_instance_id)
         sender = group.find_sender(member_id, request.group_instance_id)
         if not self._has_capacity_for(group, sender):
             group.remove(member_id)
             return _refuse_join(reply, UNKNOWN_MEMBER_ID, ErrorCode.GROUP_MAX_SIZE_REACHED)
         is_compatible = _is_compatible(group, sender, request)
         if is_compatible is None:
-            return self._waiting.add(group, member_id, reply, partial(self.join, client, request, reply), now_ms)
+            return self._waiting.add(group, request, reply, partial(self.join, client, request, reply), now_ms)
         if not is_compatible:
             return _refuse_join(reply, member_id, ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
         if member_id == UNKNOWN_MEMBER_ID:
@@ -302,6 +305,7 @@ class Membership:
         if client.api_version < SKIP_ASSIGNMENT_VERSION:
             # The assignment already exists, so the member must not act as leader and compute another. The response
             # prevents that by naming the leader by its old id.
+            group.may_lack_leader |= group.is_leader(member.member_id)
             return _static_response(group, member.member_id, leader_before)
         response = group.join_response(member.member_id)
         response.skip_assignment = group.is_leader(member.member_id)
@@ -322,6 +326,8 @@ class Membership:
             return _refuse_sync(reply, ErrorCode.REBALANCE_IN_PROGRESS)
         self._rebalances.on_synced(group, member.member_id)
         if group.state is GroupState.STABLE:
+            # Clients send their first heartbeat a whole interval after this response.
+            self._rebalances.start_session(group, member)
             synced = SyncGroupResponse(
                 protocol_type=group.protocol_type,
                 protocol_name=request.protocol_name or group.protocol_name,
@@ -354,6 +360,8 @@ class Membership:
             )
         assignments = {member_id: given.get(member_id, NO_ASSIGNMENT) for member_id in group.members}
         group.assigned_generation = generation_id
+        for name in group.subscribed_topics or ():
+            group.checked_sizes.setdefault(name, self._topics.count_partitions(name))
 
         def on_done(error: ErrorCode, now_ms: int) -> None:
             if group.state is not GroupState.COMPLETING_REBALANCE or group.generation_id != generation_id:

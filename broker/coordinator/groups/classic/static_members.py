@@ -30,7 +30,9 @@ def find_outdated_assignment(
     owned = assigned_partitions(each.assignment for each in group.members.values())
     if owned is None:
         return None
-    for topic in filter(None, map(image.by_name.get, sorted(topics))):
+    # A leader that restarts forgets which partitions it has assigned, also those of the other members' topics.
+    watched = topics | (group.subscribed_topics or topics) if group.is_leader(member.member_id) else topics
+    for topic in filter(None, map(image.by_name.get, sorted(watched))):
         if unowned := topic.partitions.keys() - owned.get(topic.name, ()):
             return f"{topic.name}-{min(unowned)} has no owner"
     return None

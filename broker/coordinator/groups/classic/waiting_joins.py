@@ -16,7 +16,7 @@ from broker.coordinator.groups.classic.members import JoinReply
 from broker.coordinator.groups.classic.rebalances import ClassicRebalancer
 from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers, TimedOperation
 from protocol.errors import ErrorCode
-from protocol.messages.join_group import JoinGroupResponse
+from protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
 
 RETRY_MS: Final = 100
 WAITING_PER_GROUP_MAX: Final = 100
@@ -31,17 +31,17 @@ class WaitingJoins:
         self._numbers = count()
 
     def add(
-        self, group: ClassicGroup, member_id: str, reply: JoinReply, join_again: TimedOperation, now_ms: int
+        self, group: ClassicGroup, request: JoinGroupRequest, reply: JoinReply, join_again: TimedOperation, now_ms: int
     ) -> CoordinatorResult[None]:
         """Parks a request, or answers it with a retriable error if waiting would not help."""
         is_joining = group.state is GroupState.PREPARING_REBALANCE
         # A static member that has missed one rebalance would stall the next one too.
         if (group.has_asked_for_protocols and not is_joining) or len(group.waiting_joins) >= WAITING_PER_GROUP_MAX:
-            reply(JoinGroupResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, member_id=member_id))
+            reply(JoinGroupResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, member_id=request.member_id))
             return NOTHING
         number = next(self._numbers)
         group.has_asked_for_protocols = True
-        group.waiting_joins[number] = member_id, reply
+        group.waiting_joins[number] = request, reply
 
         def retry(now_ms: int) -> CoordinatorResult[None]:
             if group.waiting_joins.pop(number, None) is None:

@@ -56,6 +56,11 @@ class TopicMetadataCache:
         topic = self._image().topics.by_name.get(name)
         return None if topic is None else topic.id
 
+    def count_partitions(self, name: str) -> int:
+        """Returns the number of partitions of a topic, or 0 if it does not exist."""
+        topic = self.image.by_name.get(name)
+        return 0 if topic is None else len(topic.partitions)
+
     def name_of(self, topic_id: Uuid) -> str | None:
         topic = self.image.by_id.get(topic_id)
         return None if topic is None else topic.name

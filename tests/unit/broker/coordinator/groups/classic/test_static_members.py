@@ -255,3 +255,38 @@ async def test_replacement_that_left_before_it_was_committed() -> None:
     bench.time.pass_ms(bench.settings.offsets_commit_timeout_ms)
     bench.log.advance(PARTITION)
     assert len(bench.group().members) == 1
+
+
+async def test_a_static_member_returns_to_a_full_group() -> None:
+    bench = await started(group_size_max=2)
+    _, generation_id = bench.stable(2, static=True)
+    response = now(bench.join(instance_id="i1", client_id="next release"))
+    assert (response.error_code, response.generation_id) == (0, generation_id)
+    assert bench.group().members[response.member_id].client_id == "next release"
+    assert now(bench.join(instance_id="i2")).error_code == ErrorCode.GROUP_MAX_SIZE_REACHED
+
+
+@pytest.mark.parametrize("is_committed", [True, False])
+async def test_a_new_id_is_committed_before_a_rebalance_tells_it(is_committed: bool) -> None:
+    bench = await started()
+    bench.stable(static=True)
+    bench.log.is_held = True
+    answer = bench.join(instance_id="i0", protocols=[("other", b"")])
+    assert bench.group().state is GroupState.COMPLETING_REBALANCE
+    assert is_parked(answer)
+    if is_committed:
+        bench.log.advance(PARTITION)
+    bench.log.is_held = False
+    await bench.fail_over()
+    assert now(answer).error_code == (ErrorCode.NONE if is_committed else ErrorCode.NOT_COORDINATOR)
+    assert not is_committed or list(bench.group().members) == [now(answer).member_id]
+
+
+async def test_a_late_sync_restarts_the_session() -> None:
+    bench = await started()
+    _, generation_id = bench.stable(static=True)
+    member_id = now(bench.join(instance_id="i0")).member_id
+    bench.time.pass_ms(SESSION_MS - 1000)
+    now(bench.sync(member_id, generation_id))
+    bench.time.pass_ms(SESSION_MS // 3)
+    assert bench.heartbeat(member_id, generation_id) == ErrorCode.NONE

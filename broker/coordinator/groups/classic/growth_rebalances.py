@@ -1,0 +1,176 @@
+"""Rebalances a stable classic group of consumers if its leader does not assign the new partitions of its topics.
+
+In the classic protocol, the group's leader has to notice new partitions. But a static leader that returns with an old
+JoinGroup version is not told that it leads (KAFKA-13435), nor is any member after a downgrade, and some clients never
+look. In Apache Kafka those partitions then stay unread.
+
+A leader that knows its role has time to refresh its metadata first. An earlier rebalance would often be wasted, because
+it would assign from its cached metadata. Each new partition causes at most one rebalance on a coordinator, so an
+assignor that leaves partitions out on purpose cannot cause a loop.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from functools import partial
+from typing import Final
+
+from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupState
+from broker.coordinator.groups.classic.members import assigned_partitions, owned_partitions
+from broker.coordinator.groups.classic.rebalances import ClassicRebalancer
+from broker.coordinator.groups.modern.topics import TopicMetadataCache
+from broker.coordinator.groups.uncommitted_partitions import (
+    COOPERATIVE_ASSIGNOR,
+    EmptyLookup,
+    UncommittedPartitions,
+    choose_commit_wait_ms,
+)
+from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers
+from protocol.ids import TopicPartition
+
+CHECK_INTERVAL_MS: Final = 5000
+"""Also the time that the other brokers have to learn of the new partitions before the group asks them."""
+LEADER_WAIT_MS: Final = 330_000
+"""The default of `metadata.max.age.ms`, and time to rejoin."""
+GROUPS_PER_SCAN: Final = 200
+SCAN_KEY: Final = ("scan-grown-topics",)
+
+
+@dataclass(slots=True)
+class _Wait:
+    """How long a generation of a group has been stable with new partitions unassigned."""
+
+    group: ClassicGroup
+    generation_id: int
+    leader_ms: int = 0
+    commits_ms: int = 0
+    lookup: EmptyLookup | None = None
+
+
+class GrowthRebalances:
+    """Watches the classic groups of one shard whose topics have more partitions than `ClassicGroup.checked_sizes`."""
+
+    def __init__(
+        self,
+        groups: Mapping[str, ClassicGroup],
+        rebalances: ClassicRebalancer,
+        topics: TopicMetadataCache,
+        timers: ShardTimers,
+        uncommitted: UncommittedPartitions,
+        has_due_commits: Callable[[str], bool],
+    ) -> None:
+        """`has_due_commits` says whether a group's commits at the start of new partitions have yet to be written."""
+        self._groups = groups
+        self._rebalances = rebalances
+        self._topics = topics
+        self._timers = timers
+        self._uncommitted = uncommitted
+        self._has_due_commits = has_due_commits
+        self._unscanned: deque[str] = deque()
+        self._is_scan_due = False
+        self._waits: dict[str, _Wait] = {}
+
+    def on_topics_changed(self) -> None:
+        """Looks for affected groups after topics were created or extended."""
+        self._is_scan_due = True
+        self._timers.schedule(SCAN_KEY, 0, self._scan)
+
+    def _scan(self, now_ms: int) -> CoordinatorResult[None]:
+        if not self._unscanned:
+            self._unscanned.extend(self._groups)
+            self._is_scan_due = False
+        for _ in range(min(GROUPS_PER_SCAN, len(self._unscanned))):
+            if (group := self._groups.get(self._unscanned.popleft())) is not None:
+                self._watch(group)
+        if self._unscanned or self._is_scan_due:
+            self._timers.schedule(SCAN_KEY, 0, self._scan)
+        return NOTHING
+
+    def on_opened(self, group: ClassicGroup) -> None:
+        """Checks a group that was loaded or downgraded. Partitions above the highest assigned one count as new."""
+        assigned = _find_assigned(group) if group.subscribed_topics else None
+        if assigned is not None:
+            topics = group.subscribed_topics or ()
+            group.checked_sizes = {name: max(assigned.get(name, ()), default=-1) + 1 for name in topics}
+            self._watch(group)
+
+    def _watch(self, group: ClassicGroup) -> None:
+        wait = self._waits.get(group.group_id)
+        has_grown = any(self._topics.count_partitions(name) > size for name, size in group.checked_sizes.items())
+        if has_grown and (wait is None or wait.group is not group):
+            self._check_later(_Wait(group, group.generation_id))
+
+    def _check_later(self, wait: _Wait) -> CoordinatorResult[None]:
+        group_id = wait.group.group_id
+        self._waits[group_id] = wait
+        self._timers.schedule(("grown-topic", group_id), CHECK_INTERVAL_MS, partial(self._check, group_id))
+        return NOTHING
+
+    def _check(self, group_id: str, now_ms: int) -> CoordinatorResult[None]:
+        """Ends the watch if all new partitions are assigned. Otherwise it waits, or starts the rebalance."""
+        wait = self._waits.pop(group_id)
+        group = wait.group
+        if self._groups.get(group_id) is not group or group.is_empty:
+            return NOTHING
+        if group.state is not GroupState.STABLE or group.generation_id != wait.generation_id:
+            return self._check_later(_Wait(group, group.generation_id))
+        assigned = _find_assigned(group)
+        unassigned = None if assigned is None else self._find_unassigned(group, assigned)
+        if assigned is None or unassigned is None:
+            self._mark_checked(group)
+            return NOTHING
+        if any(name in assigned and self._topics.id_of(name) is None for name in group.checked_sizes):
+            # Some clients assign nothing while a topic is missing. Its creation starts this check again.
+            return NOTHING
+        wait.leader_ms += CHECK_INTERVAL_MS
+        if (wait.leader_ms < LEADER_WAIT_MS and not group.may_lack_leader) or self._has_due_commits(group_id):
+            return self._check_later(wait)
+        if (result := self._protect_positions(wait, assigned, now_ms)) is not None:
+            self._check_later(wait)
+            return result
+        self._mark_checked(group)
+        reason = f"the new partition {unassigned.topic}-{unassigned.partition} has no owner"
+        return self._rebalances.prepare_rebalance(group, reason, now_ms)
+
+    def _find_unassigned(self, group: ClassicGroup, assigned: Mapping[str, set[int]]) -> TopicPartition | None:
+        """Returns the first new partition without an owner.
+
+        One that a member still owned when it joined is between the two rounds of a cooperative rebalance."""
+        moving = owned_partitions(each.metadata(group.protocol_name or "") for each in group.members.values())
+        for name, size in sorted(group.checked_sizes.items()):
+            for index in range(size, self._topics.count_partitions(name)):
+                if index not in assigned.get(name, ()) and (name, index) not in moving:
+                    return TopicPartition(name, index)
+        return None
+
+    def _mark_checked(self, group: ClassicGroup) -> None:
+        group.checked_sizes = {name: self._topics.count_partitions(name) for name in group.checked_sizes}
+
+    def _protect_positions(
+        self, wait: _Wait, assigned: Mapping[str, set[int]], now_ms: int
+    ) -> CoordinatorResult[None] | None:
+        """Commits the starts of empty partitions, or waits for the group's commits. Returns None when it may rebalance.
+
+        A group that has never committed gets no offsets, because it would return to them at every restart."""
+        group, uncommitted = wait.group, self._uncommitted
+        if group.protocol_name == COOPERATIVE_ASSIGNOR or not uncommitted.has_commits(group.group_id):
+            return None
+        missing = {
+            each: topic_id
+            for each, topic_id in uncommitted.find(group).items()
+            if each.partition in assigned.get(each.topic, ())
+        }
+        if not missing or wait.commits_ms >= choose_commit_wait_ms(group):
+            return None
+        wait.commits_ms += CHECK_INTERVAL_MS
+        if wait.lookup is not None and wait.lookup.starts.done():
+            lookup, wait.lookup = wait.lookup, None
+            return CoordinatorResult(None, uncommitted.commit_empty(group.group_id, lookup, missing, now_ms))
+        wait.lookup = wait.lookup or uncommitted.look_up(missing)
+        return NOTHING
+
+
+def _find_assigned(group: ClassicGroup) -> dict[str, set[int]] | None:
+    return assigned_partitions(member.assignment for member in group.members.values())

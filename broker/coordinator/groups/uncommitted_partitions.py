@@ -1,0 +1,89 @@
+"""Protects the partitions without a committed offset before the coordinator starts a rebalance.
+
+A rebalance returns such partitions to `auto.offset.reset`, which can skip records. So the empty ones get their start as
+an offset first, and the group has time to commit in the others.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from typing import Final, NamedTuple, TypeAlias
+
+from broker.coordinator.groups.classic.classic_group import ClassicGroup
+from broker.coordinator.groups.modern.topics import TopicMetadataCache
+from broker.coordinator.groups.offset_records import build_offset_record
+from broker.coordinator.groups.offsets import OffsetAndMetadata, OffsetKey, OffsetStore
+from broker.metadata.losses import Losses
+from protocol.coordinator.serde import CoordinatorRecord
+from protocol.ids import TopicPartition, Uuid
+
+COMMIT_WAIT_MAX_MS: Final = 30_000
+"""Members reconnect within their session timeout, but what they read during the wait, they read again afterwards."""
+OFFSETS_PER_CHECK_MAX: Final = 1000
+"""They are written as one batch."""
+COOPERATIVE_ASSIGNOR: Final = "cooperative-sticky"
+"""Its members keep their positions through a rebalance."""
+
+FindEmpty: TypeAlias = Callable[[Iterable[TopicPartition]], asyncio.Future[dict[TopicPartition, int]]]
+"""Returns the start offsets of those partitions that have no records."""
+
+
+class EmptyLookup(NamedTuple):
+    """The partitions that lacked an offset, with their topic ids, and the starts of the empty ones among them."""
+
+    topic_ids: dict[TopicPartition, Uuid]
+    starts: asyncio.Future[dict[TopicPartition, int]]
+
+
+@dataclass(eq=False, repr=False)
+class UncommittedPartitions:
+    _store: OffsetStore
+    _topics: TopicMetadataCache
+    _losses: Losses
+    _find_empty: FindEmpty
+
+    def has_commits(self, group_id: str) -> bool:
+        """Whether the group has a committed offset in any partition."""
+        by_topic = self._store.committed.by_group.get(group_id, {})
+        return any(each.committed_offset >= 0 for stored in by_topic.values() for each in stored.values())
+
+    def find(self, group: ClassicGroup) -> dict[TopicPartition, Uuid]:
+        """Returns the subscribed partitions that have no committed offset, with their topic ids."""
+        topics = filter(None, map(self._topics.image.by_name.get, sorted(group.subscribed_topics or ())))
+        return {
+            TopicPartition(topic.name, index): topic.id
+            for topic in topics
+            for index in topic.partitions
+            if all(each.committed_offset < 0 for each in self._store.all_of(group.group_id, topic.name, index))
+        }
+
+    def look_up(self, missing: dict[TopicPartition, Uuid]) -> EmptyLookup:
+        """Asks the leaders of these partitions which of them are empty."""
+        return EmptyLookup(missing, self._find_empty(missing))
+
+    def commit_empty(
+        self, group_id: str, lookup: EmptyLookup, missing: dict[TopicPartition, Uuid], now_ms: int
+    ) -> list[CoordinatorRecord]:
+        """Returns the records that commit the start offsets of the empty partitions among `missing`. The lookup must
+        have finished.
+
+        In an empty partition, the start is also the end, so the member must be there whatever its `auto.offset.reset`.
+        In any other, the coordinator cannot know its position."""
+        topic_ids, found = lookup
+        starts = {} if found.cancelled() else found.result()
+        partitions = [each for each in starts if missing.get(each) == topic_ids[each]]
+        return [
+            build_offset_record(
+                OffsetKey(group_id, *each),
+                OffsetAndMetadata(starts[each], topic_id=topic_ids[each]),
+                self._losses.choose_commit_time(now_ms),
+            )
+            for each in partitions[:OFFSETS_PER_CHECK_MAX]
+        ]
+
+
+def choose_commit_wait_ms(group: ClassicGroup) -> int:
+    """Returns how long a rebalance waits for the group's own commits."""
+    return min(max((each.session_timeout_ms for each in group.members.values()), default=0), COMMIT_WAIT_MAX_MS)
