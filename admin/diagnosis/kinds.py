@@ -668,7 +668,7 @@ QUORUM_NEEDS_MACHINE: Final = _declare(
     "quorum-needs-machine",
     Area.CONTROLLERS,
     Urgency.VARIES,
-    "The quorum has no majority without [one machine](../internals/machines.md).",
+    "The quorum has no majority without [one machine](../internals/failover.md#nodes-that-share-a-machine).",
     impact=Impact.RISK,
     headline="the loss of one machine would stop the cluster",
     why_no_alert="the metrics do not say which nodes share a machine",
@@ -677,7 +677,8 @@ REPLICAS_SHARE_MACHINE: Final = _declare(
     "replicas-share-machine",
     Area.PARTITIONS,
     Urgency.VARIES,
-    "Partitions have so many replicas on [one machine](../internals/machines.md) that they stop without it.",
+    "Partitions have so many replicas on [one machine](../internals/failover.md#nodes-that-share-a-machine) that "
+    "they stop without it.",
     impact=Impact.RISK,
     headline="the loss of one machine would stop partitions",
     why_no_alert="the metrics do not say which nodes share a machine",

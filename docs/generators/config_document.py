@@ -71,7 +71,7 @@ Keys, defaults and allowed values are those of Apache Kafka 4.4.0.
 | give new topics more partitions or replicas | `num.partitions`, `default.replication.factor` |
 | disable automatic topic creation | `auto.create.topics.enable=false` |
 
-Change settings of a running cluster with [`barnabas config set`](../develop/commands.md#groups-settings-partitions).
+Change settings of a running cluster with [`barnabas config set`](../develop/commands.md#changing-settings).
 The column *changes* says for each key whether that is possible: for the whole cluster, for each broker, or only by a
 restart (read-only).
 
@@ -83,7 +83,7 @@ The first of these that sets a key wins. `barnabas properties` prints the result
 2. Environment variables, as in [Apache Kafka's images](../start/containers.md): `KAFKA_LOG_DIRS` is `log.dirs`; two
    underscores mean one, and three a dash. `--no-environment` ignores them.
 3. The file: `barnabas serve server.properties`. Any encoding and line endings work.
-4. The defaults. Without a file they are those of [a single node](../other-setups/setup-by-hand.md#one-node), unless you
+4. The defaults. Without a file they are those of [a single node](../start/serve.md), unless you
    set `controller.quorum.*` or only one role: that describes a cluster, which gets Apache Kafka's defaults.
 
 Unknown keys cause a warning. Invalid values prevent the start, with a message that names the key, the value, its

@@ -9,7 +9,7 @@ charts-internals: internals/charts
 client-frameworks: develop/client-frameworks
 client-settings: reference/client-settings
 clients: develop/clients
-command-rules: internals/command-rules
+command-rules: reference/command-rules
 commands: develop/commands
 commands-reference: reference/commands
 compaction: develop/compaction
@@ -34,7 +34,7 @@ kubernetes: other-setups/kubernetes
 lag: fix/lag
 lag-internals: internals/lag
 limits: run/limits
-machines: internals/machines
+machines: internals/failover
 metrics: run/metrics
 metrics-reference: reference/metrics
 migrate: start/migrate

@@ -215,7 +215,7 @@ CONTROLLERS: Final = Status(
 HOSTS: Final = Status(
     HOSTS_KEY,
     dict[int, str],
-    "the [machine](../internals/machines.md) of each registered broker",
+    "the [machine](../internals/failover.md#nodes-that-share-a-machine) of each registered broker",
     access=Access.DESCRIBE_CONFIGS,
     overflow=Overflow.REFUSE,
 )
