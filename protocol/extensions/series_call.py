@@ -1,4 +1,7 @@
-"""The call of the private API that reads a broker's time series. The reply has only what the caller may describe."""
+"""The private API call that reads a broker's time series.
+
+The reply includes only resources that the caller is authorized to describe.
+"""
 
 from __future__ import annotations
 
@@ -8,26 +11,32 @@ import msgspec
 
 MINUTES: Final = 1
 QUARTERS: Final = 15
-"""The resolutions, in samples per point."""
+"""The coarse resolution of the time series, in samples per point. `MINUTES` is the fine one."""
 POINTS_KEPT: Final = {MINUTES: 24 * 60, QUARTERS: 7 * 24 * 4}
 TOPICS_MAX: Final = 400
 GROUPS_MAX: Final = 250
-"""A broker keeps only the sum of any further ones."""
+"""The maximum number of groups that get their own time series on a broker.
+
+For any further groups, as for topics beyond `TOPICS_MAX`, only the sum is kept.
+"""
 
 
 class ReadSeries(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     resolution: int
     count: int
-    """The number of points, up to the newest."""
+    """The number of points to return, ending with the newest."""
     with_topics: bool = False
     with_groups: bool = False
     with_node: bool = False
     name: str | None = None
-    """One topic or group instead of all."""
+    """The name of the only topic or group to return; None for all."""
 
 
 class NodeValues(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The first two are sums over the point's time, and the others its worst value. None is unknown."""
+    """A node's resource usage during one point of a time series.
+
+    `cpu_s` and `failed_requests` are sums over the interval, and the others are its worst values. None means unknown.
+    """
 
     cpu_s: float
     failed_requests: int
@@ -42,20 +51,26 @@ class TopicValues(NamedTuple):
     bytes_written: float
     bytes_read: float
     size_bytes: float
-    """That of the partitions which the broker leads. NaN if leaders have just moved, or a partition has none."""
+    """The size of the partitions that the broker leads.
+
+    NaN if leaders have just moved, or a partition has no leader.
+    """
 
 
 class GroupValues(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The highest samples in the point's time. Each lag is separate, because two coordinators may report one group."""
+    """The consumer groups' highest lags and waits during one point of a time series.
+
+    Each group's lag is listed separately, because two coordinators may report the same group.
+    """
 
     indexes: bytes
-    """The groups that have a lag, as 16-bit indexes into `SeriesReply.groups`. Numbers are little-endian."""
+    """The groups that have a lag, as little-endian 16-bit indexes into `SeriesReply.groups`."""
     lags: bytes
-    """Their lags, as 32-bit floats."""
+    """The lag of each group in `indexes`, as little-endian 32-bit floats."""
     lower_bounds: bytes
-    """The indexes of the groups whose lag is unknown in some partition."""
+    """The indexes of the groups whose lag is only a lower bound, because it is unknown in some partition."""
     other_lag: float
-    """The sum of the groups without their own series."""
+    """The total lag of the groups that have no time series of their own."""
     waited_s: float
     is_lag_lower_bound: bool
     is_wait_lower_bound: bool
@@ -63,44 +78,59 @@ class GroupValues(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 class SeriesPoint(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     number: int
-    """Its start, in steps since 1970."""
+    """The start of the point's interval, in steps (`SeriesReply.step_ms`) since 1970."""
     duration_s: float
-    """The time over which its sums are spread."""
+    """The length of time that the point's sums cover. Divide a sum by it to get a rate."""
     is_complete: bool
-    """Whether the broker has counted for all of that time."""
+    """Whether the broker was counting during the point's whole interval."""
     has_sizes: bool
-    """Whether the broker has measured the sizes at its end. Earlier ones may also be in another broker's point."""
+    """Whether the broker measured the topic sizes at the end of the point's interval.
+
+    Sizes from earlier in the interval may also be counted in another broker's point.
+    """
     brokers: tuple[int, ...]
-    """The brokers that were registered then."""
+    """The ids of the brokers that were registered during the point's interval."""
     topics: TopicValues | None = None
     groups: GroupValues | None = None
     node: NodeValues | None = None
     lacks_topics: bool = False
     lacks_groups: bool = False
-    """Whether topics or groups that the call asks for may be missing from the values."""
+    """Whether some requested groups may be missing from this point's values.
+
+    `lacks_topics` says the same for topics.
+    """
     fenced_brokers: tuple[int, ...] = ()
-    """Those of `brokers` that were fenced at a sample. Barnabas 0.7.0 does not report them."""
+    """The ids of the brokers that were fenced at any sample of this point. Barnabas 0.7.0 does not report them."""
 
 
 class SeriesReply(msgspec.Struct, kw_only=True):
     step_ms: int
     newest: int
-    """The number of the point that has, or would have, the last sample."""
+    """The number of the point that contains the latest sample, even if the broker has no such point."""
     next_sample_in_ms: int
     recorded_samples: int
     """The age of the oldest point of any resolution, in samples."""
     intact_since_ms: int = 0
-    """From then on, a gap means that the broker was down. Earlier points may be lost."""
+    """The time since which the history is intact, so that a gap means that the broker was down.
+
+    Earlier points may have been lost.
+    """
     is_loading: bool = False
-    """Whether the points from before the broker's start are still missing."""
+    """Whether the broker is still loading the points from before its start, so that they are missing from the reply."""
     has_reached_limit: bool = False
-    """Whether some of the topics or groups that the call asks for may have no series of their own."""
+    """Whether some requested topics or groups may have no time series of their own, because the broker has reached its
+    limit.
+    """
     is_denied: bool = False
-    """Whether the caller may not describe the cluster for `with_node`, or all that `name` needs."""
+    """Whether the caller lacks a permission: Describe on the cluster for `with_node`, or on a resource that `name`
+    needs.
+    """
     withholds_groups: bool = False
-    """Whether a group that the caller may describe is left out, because of its topics."""
+    """Whether a group that the caller may describe is omitted, because the caller may not describe all of
+    its topics.
+    """
     starts_ms: list[int] = []
     groups: list[str] = []
     partly_withheld_groups: list[str] = []
-    """Those of `groups` that are left out of some points, because of topics that they read at that time."""
+    """The groups that are omitted from some points, because the caller may not describe a topic that they read then."""
     points: list[SeriesPoint] = []
