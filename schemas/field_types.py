@@ -80,6 +80,10 @@ class FieldType:
     """The Protobuf `oneof` that has the field."""
     size: int = field(default=0, compare=False)
     """The bytes of an Avro `fixed`."""
+    logical_type: str = field(default="", compare=False)
+    """The valid logical type of an Avro type."""
+    read_bytes: Callable[[bytes], str | None] | None = field(default=None, compare=False, repr=False)
+    """Returns the text that an Avro logical type gives to bytes, if they are valid for it."""
     symbols: Mapping[str, int] = field(default_factory=dict, compare=False, repr=False)
     """The allowed strings of an enum, each with its number or position."""
     default_symbol: str | None = field(default=None, compare=False)

@@ -18,6 +18,7 @@ from client.schemas.serde import Decoded
 from client.schemas.wire import Headers, SchemaId, Source, schema_header
 from commands.sql import shapes
 from commands.sql.columns import Origin
+from commands.sql.history import History
 from commands.sql.resolution import Resolution
 from commands.sql.syntax import quote
 from commands.sql.table import META, Context, Table
@@ -36,6 +37,7 @@ class TopicTable(Table):
         self._versions: SchemaVersions | None = None
         self._resolutions: dict[tuple[SchemaId, str | None], tuple[Resolution, bool]] = {}
         """For each schema and message, also whether it leaves types open."""
+        self._disagreements: set[str] = set()
         self._undecoded: Counter[tuple[str, str]] = Counter()
         self._versions_error: ClientError | None = None
         self._has_decoded_keys = False
@@ -84,6 +86,7 @@ class TopicTable(Table):
             yield f"{pluralize(count, part)} not decoded{cause}"
         if self._versions_error and len(self._resolutions) > 1:
             yield f"defaults and aliases are not applied, because the versions are unknown: {self._versions_error}"
+        yield from sorted(self._disagreements)
         try:
             yield from self._describe_split_keys() if self._has_latest else ()
         except duckdb.OutOfMemoryException:  # The query itself may need less.
@@ -137,14 +140,14 @@ class TopicTable(Table):
         key = decoded.schema_id, decoded.message
         if key not in self._resolutions:
             serde, usage = self._decoder.serde, self._context.usage
-            writer = serde.registry.schema(decoded.schema_id, self._sources["value"].subject)
             self._versions = self._versions or SchemaVersions(serde.registry, self.name)
             try:
-                newer = self._versions.find_newer_types(*key)
+                history = self._versions.find_history(*key)
             except ClientError as error:
-                newer, self._versions_error = [], error
+                writer = serde.registry.schema(decoded.schema_id, self._sources["value"].subject)
+                history, self._versions_error = History(writer.value_type(decoded.message)), error
             root = FieldUsage(usage, usage.accesses)
-            resolution = Resolution(writer.value_type(decoded.message), newer, decoded.schema_type, root)
+            resolution = Resolution(history, decoded.schema_type, root, self._disagreements)
             self._resolutions[key] = resolution, shapes.add_schema(self.shape, resolution, usage)
         return self._resolutions[key]
 

@@ -83,10 +83,14 @@ class FieldUsage(NamedTuple):
 
     def member(self, name: str) -> FieldUsage:
         reaching = {each for each in self.accesses if each.steps and each.steps[0].lower() == name.lower()}
-        return self._replace(accesses=reaching, path=(*self.path, name)).element()
+        return FieldUsage(self.query, _step(reaching), (*self.path, name))
 
     def element(self) -> FieldUsage:
-        return self._replace(accesses={each._replace(steps=each.steps[1:]) for each in self.accesses if each.steps})
+        return FieldUsage(self.query, _step(self.accesses), self.path)
+
+
+def _step(accesses: set[Access]) -> set[Access]:
+    return {each._replace(steps=each.steps[1:]) for each in accesses if each.steps}
 
 
 def find_usage(nodes: list[Node], tables: list[Node]) -> Usage:

@@ -2,18 +2,29 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from contextlib import suppress
 from functools import cache
-from typing import Final
+from typing import Final, NamedTuple
 
 from client.schemas.errors import RegistryRefusedError
-from client.schemas.registry import Registry
+from client.schemas.registry import PROTOBUF, Registry
 from client.schemas.wire import SchemaId
+from commands.sql.history import History
 from schemas import InvalidValueError, Schema
 from schemas.field_types import FieldType
 
-VERSIONS_MAX: Final = 100
+VERSIONS_MAX: Final = 1000
 """So many of a subject's newest versions are fetched."""
+CANDIDATES_MAX: Final = 100
+"""So many of the following versions are searched for a compatible one."""
+_DELETED: Final = 0
+
+
+class _Version(NamedTuple):
+    number: int
+    schema: Schema
+    type: FieldType
 
 
 class SchemaVersions:
@@ -21,20 +32,38 @@ class SchemaVersions:
         self._registry, self._topic, self._subject = registry, topic, f"{topic}-value"
         self._get_numbers = cache(self._fetch_numbers)
         self._get_schema = cache(self._fetch_schema)
+        self._histories: dict[tuple[str, str | None], dict[int, History]] = {}
+        """By subject and Protobuf message, and then by version."""
 
-    def find_newer_types(self, schema_id: SchemaId, message: str | None) -> list[FieldType]:
-        """Returns the value's type in each later version that is compatible with the one before, newest first.
+    def find_history(self, schema_id: SchemaId, message: str | None) -> History:
+        """Returns the value's type, linked to each later version that is compatible with the one before.
 
         Raises ClientError."""
-        writer = previous = self._registry.schema(schema_id, self._subject)
-        subject, own_number = self._find_place(schema_id, writer)
-        types: list[FieldType] = []
-        for number in self._get_numbers(subject):
-            if number > own_number and _is_compatible(schema := self._get_schema(subject, number), previous):
+        writer = self._registry.schema(schema_id, self._subject)
+        subject, number = self._find_place(schema_id, writer)
+        name = message or writer.name if writer.schema_type == PROTOBUF else None
+        known = self._histories.setdefault((subject, name), {})
+        version: _Version | None = _Version(number, writer, writer.value_type(message))
+        unknown = []
+        while version is not None and version.number not in known:
+            unknown.append(version)
+            version = self._find_next(subject, version, name)
+        history = None if version is None else known[version.number]
+        for each in reversed(unknown):
+            history = History(each.type, history)
+            if each.number != _DELETED:
+                known[each.number] = history
+        assert history is not None
+        return history
+
+    def _find_next(self, subject: str, version: _Version, message: str | None) -> _Version | None:
+        numbers = self._get_numbers(subject)
+        start = bisect_right(numbers, version.number)
+        for number in numbers[start : start + CANDIDATES_MAX]:
+            if _is_compatible(schema := self._get_schema(subject, number), version.schema):
                 with suppress(InvalidValueError):  # The version has dropped the message.
-                    types.insert(0, schema.value_type(message or writer.name))
-                    previous = schema
-        return types
+                    return _Version(number, schema, schema.value_type(message))
+        return None
 
     def _find_place(self, schema_id: SchemaId, schema: Schema) -> tuple[str, int]:
         """Tries the three subject name strategies. A deleted version has no place, and counts as the oldest."""
@@ -42,7 +71,7 @@ class SchemaVersions:
         subjects = (self._subject, f"{self._topic}-{schema.name}", str(schema.name))
         if subject := next((each for each in subjects if each in places), None):
             return subject, places[subject]
-        return min(places.items()) if places and not self._get_numbers(self._subject) else (self._subject, 0)
+        return min(places.items()) if places and not self._get_numbers(self._subject) else (self._subject, _DELETED)
 
     def _fetch_numbers(self, subject: str) -> list[int]:
         try:

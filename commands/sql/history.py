@@ -1,0 +1,228 @@
+"""Links the type of a field to its types in the later versions of its schema. Pure.
+
+Each version is matched only with a summary of the later ones, which all older versions share. So the work grows with
+the total size of the schemas. Nested fields are matched on first use, because types may recurse.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
+from typing import Any, Generic, NamedTuple, TypeAlias, TypeVar
+
+from schemas import InvalidValueError
+from schemas.avro.compatibility import PROMOTIONS
+from schemas.field_types import ELEMENT, FieldType, Kind
+
+T = TypeVar("T")
+Spellings: TypeAlias = Mapping[str, frozenset[str]]
+"""A set of names, by their form in lower case."""
+
+
+def branches_of(type_: FieldType) -> Mapping[str, FieldType]:
+    """Returns the branches by their labels. Any other type counts as a union of one branch."""
+    return type_.members if type_.kind is Kind.UNION else {type_.label or type_.kind: type_}
+
+
+class _summary(Generic[T]):
+    """A cached property whose function also takes the property's value in the next version, or None in the newest.
+
+    It uses a loop, because a subject can have more versions than Python's recursion limit allows."""
+
+    def __init__(self, compute: Callable[[History, T | None], T]) -> None:
+        self._compute, self._name = compute, compute.__name__
+
+    def __get__(self, history: History, _: type) -> T:
+        missing: list[History] = []
+        later: History | None = history
+        while later is not None and self._name not in later.__dict__:
+            missing.append(later)
+            later = later.newer
+        value: Any = None if later is None else later.__dict__[self._name]
+        for each in reversed(missing):
+            value = each.__dict__[self._name] = self._compute(each, value)
+        return value  # type: ignore[no-any-return]
+
+
+class Default(NamedTuple):
+    source: History
+    """The version that has the default."""
+    value: Any
+
+
+class UnionNames(NamedTuple):
+    """The branches of a field in a version and all later ones."""
+
+    kinds: frozenset[Kind]
+    labels: Spellings
+    """With and without their namespaces."""
+    fields: Spellings
+    """The fields of the branches that are records."""
+
+
+class History:
+    """The type of a field in one version, with a link to the next version that has the field."""
+
+    def __init__(self, type_: FieldType, newer: History | None = None, name: str = "") -> None:
+        """`name` is the field's name in this version, if it belongs to a record."""
+        self.type, self.newer, self.name = type_, newer, name
+        self.newest: History = newer.newest if newer else self
+        self.is_ever_union: bool = type_.kind is Kind.UNION or (newer is not None and newer.is_ever_union)
+
+    @_summary
+    def fields(self, later: RecordFields | None) -> RecordFields:
+        """The fields of this version. If it is no record, those of the next one that is."""
+        later = later or RecordFields()
+        return later.add_older(self.type) if self.type.kind is Kind.RECORD else later
+
+    @_summary
+    def elements(self, later: Mapping[Kind, History] | None) -> Mapping[Kind, History]:
+        """The elements of the first array and of the first map, from this version on."""
+        later, kind = later or {}, self.type.kind
+        if kind not in (Kind.ARRAY, Kind.MAP):
+            return later
+        return {**later, kind: History(self.type.members[ELEMENT], later.get(kind))}
+
+    @_summary
+    def branches(self, later: UnionBranches | None) -> UnionBranches:
+        return (later or UnionBranches()).add_older(self.type)
+
+    @_summary
+    def union_names(self, later: UnionNames | None) -> UnionNames:
+        later, branches = later or UnionNames(frozenset(), {}, {}), branches_of(self.type).values()
+        return UnionNames(
+            later.kinds | {each.kind for each in branches},
+            _add_names(later.labels, (name for each in branches for name in (each.label, _short_name(each.label)))),
+            _add_names(later.fields, (name for each in branches if each.kind is Kind.RECORD for name in each.members)),
+        )
+
+    @_summary
+    def default(self, later: Default | None) -> Default | None:
+        """The newest valid default, because a version may remove a default that an earlier one has added."""
+        if later is None and self.type.load_default:
+            with suppress(InvalidValueError):
+                return Default(self, self.type.load_default())
+        return later
+
+    @_summary
+    def until_rename(self, later: History | None) -> History:
+        """This history without the versions in which the field has another name."""
+        return History(self.type, later if later and later.name == self.name else None, self.name)
+
+
+class RecordFields:
+    """The fields of a record in one version and all later ones. Each field has an id that survives its renames."""
+
+    def __init__(self) -> None:
+        self.histories: dict[int, History] = {}
+        """By id, from the oldest of these versions that has the field. The newest version's fields come first."""
+        self.own: dict[int, History] = {}
+        """The fields of the oldest version."""
+        self.newest: dict[int, History] | None = None
+        self._by_number: dict[int | None, int] = {}
+        self._by_name: dict[str, int] = {}
+        self._by_alias: dict[str, int] = {}
+
+    def add_older(self, record: FieldType) -> RecordFields:
+        """Returns the fields with those of the version before."""
+        ids, result = self._match(record.members), RecordFields()
+        result.histories, result._by_number = dict(self.histories), dict(self._by_number)
+        result._by_name, result._by_alias = dict(self._by_name), dict(self._by_alias)
+        for name, type_ in record.members.items():
+            id_ = ids.get(name, len(result.histories))
+            result.histories[id_] = result.own[id_] = History(type_, self.histories.get(id_), name)
+            result._by_name[name] = id_
+            result._by_alias.pop(name, None)
+            if type_.number is not None:
+                result._by_number[type_.number] = id_
+        for id_, each in reversed(result.own.items()):
+            if each.type.aliases:
+                result._by_alias |= dict.fromkeys(each.type.aliases, id_)
+        result.newest = result.own if self.newest is None else self.newest
+        return result
+
+    def _match(self, members: Mapping[str, FieldType]) -> dict[str, int]:
+        """Returns the ids of the fields that a later version has too.
+
+        Protobuf's numbers decide first. As in Avro's specification, an alias renames a field even if another field has
+        taken its name. But it does not displace a field that the older version has under the new name already."""
+
+        def find_unchanged(name: str) -> int | None:
+            id_ = self._by_name.get(name)
+            return id_ if id_ is not None and self.histories[id_].name == name and name not in self._by_alias else None
+
+        ids: dict[str, int] = {}
+        taken: set[int] = set()
+        rules: tuple[Callable[[str], int | None], ...] = (
+            lambda name: self._by_number.get(members[name].number),
+            find_unchanged,
+            self._by_alias.get,
+            self._by_name.get,
+        )
+        for find_id in rules:
+            for name in members:
+                if name not in ids and (id_ := find_id(name)) is not None and id_ not in taken:
+                    ids[name] = id_
+                    taken.add(id_)
+        return ids
+
+
+class _Reader(NamedTuple):
+    """A branch that can read older ones. The least of several readers is preferred."""
+
+    version: int
+    rank: int
+    position: int
+    history: History
+
+
+class UnionBranches:
+    """The branches of a union in one version, and an index of those in all later ones."""
+
+    def __init__(self) -> None:
+        self.own: dict[str, History] = {}
+        self._version = 0
+        """It counts down from the newest version."""
+        self._readers: dict[tuple[str, ...], _Reader] = {}
+
+    def add_older(self, union: FieldType) -> UnionBranches:
+        """Returns the branches of the version before."""
+        branches, result = branches_of(union), UnionBranches()
+        result.own = {label: History(each, self._find_reader(each, branches)) for label, each in branches.items()}
+        result._version, result._readers = self._version - 1, dict(self._readers)
+        for position, history in reversed(list(enumerate(result.own.values()))):
+            label, kind = history.type.label, history.type.kind
+            # As in Java: an alias, then the same name, then another namespace or a promotion.
+            ranks: dict[tuple[str, ...], int] = {("label", label): 1, ("kind", kind): 1}
+            ranks |= {("alias", each): 0 for each in history.type.label_aliases}
+            ranks |= {("promoted", each): 2 for each in PROMOTIONS.get(label, ())}
+            ranks["short", _short_name(label), kind] = 2
+            for key, rank in ranks.items():
+                result._readers[key] = _Reader(result._version, rank, position, history)
+        return result
+
+    def _find_reader(self, branch: FieldType, siblings: Mapping[str, FieldType]) -> History | None:
+        """Returns the branch that reads this one, in the next version that has such a branch."""
+        label = branch.label
+        keys: list[tuple[str, ...]] = [("kind", branch.kind)]  # The branches of a JSON Schema have no names.
+        if label:
+            keys = [("alias", label), ("label", label), ("short", _short_name(label), branch.kind), ("promoted", label)]
+        readers = sorted(self._readers[key] for key in keys if key in self._readers)
+        if len(readers) > 1 and readers[0].rank == 0 and readers[1][:2] == (readers[0].version, 1):
+            new_label = readers[0].history.type.label
+            if new_label in siblings and ("alias", new_label) not in self._readers:
+                return readers[1].history  # The older version has both branches, so the alias is of an earlier rename.
+        return readers[0].history if readers else None
+
+
+def _add_names(spellings: Spellings, names: Iterable[str]) -> Spellings:
+    added: dict[str, frozenset[str]] = {}
+    for name in names:
+        folded = name.lower()
+        if name not in (known := added.get(folded) or spellings.get(folded, frozenset())):
+            added[folded] = known | {name}
+    return {**spellings, **added} if added else spellings
+
+
+def _short_name(label: str) -> str:
+    return label.rpartition(".")[2]
