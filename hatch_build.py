@@ -13,6 +13,7 @@ import runpy
 import subprocess
 import sys
 import sysconfig
+from fnmatch import fnmatchcase
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from types import ModuleType
@@ -72,10 +73,13 @@ class MetadataHook(MetadataHookInterface):  # type: ignore[misc]
     def _add_dependencies(self, metadata: dict[str, Any]) -> None:
         """A library that this system has no wheel of would keep the rest from being installed."""
         has_musl = any("musllinux" in tag.platform for tag in sys_tags())
-        left_out = self.config["without-musl"] if has_musl else ()
-        metadata["dependencies"] = [
-            each for each in self.config["dependencies"] if Requirement(each).name not in left_out
-        ]
+        left_out = set(self.config["without-musl"] if has_musl else ())
+        platform = next(iter(sys_tags())).platform
+        patterns = self.config["replacements"]
+        replacements = [each for pattern in patterns if fnmatchcase(platform, pattern) for each in patterns[pattern]]
+        left_out |= {Requirement(each).name for each in replacements}
+        kept = [each for each in self.config["dependencies"] if Requirement(each).name not in left_out]
+        metadata["dependencies"] = kept + replacements
 
 
 class GeneratedFilesHook(BuildHookInterface):  # type: ignore[misc]

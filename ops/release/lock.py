@@ -15,11 +15,11 @@ from ops.release import ROOT
 LOCK_FILE = ROOT / "ops" / "docker" / "requirements.txt"
 EXTRAS = ("client", "zookeeper")
 """kafka-console-producer and kafka-console-consumer need librdkafka, and ZooKeeper's logins need pure-sasl."""
-_LINUX = {"sys_platform": "linux", "platform_machine": "x86_64", "platform_version": "", "python_version": "3.11"}
+_LINUX = {"sys_platform": "linux", "platform_machine": "x86_64", "python_version": "3.11"}
 
 
 def requirements() -> list[str]:
-    """The image and the package are for Linux, so the limits on versions for macOS must not hold them back."""
+    """Returns the requirements of the image and the package, which are for Linux."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())
     extras = [line for extra in EXTRAS for line in project["project"]["optional-dependencies"][extra]]
     lines = [*project["tool"]["hatch"]["metadata"]["hooks"]["custom"]["dependencies"], *extras]
