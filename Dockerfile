@@ -19,9 +19,9 @@ RUN python3 -m pip --python /opt/barnabas/bin/python3 install --no-cache-dir --n
     && python3 -m pip --python /opt/barnabas/bin/python3 check
 
 FROM ${PYTHON_IMAGE}
-# Health checks and HOSTNAME_COMMAND of compose files call these.
+# entrypoint.sh starts tini. Health checks and HOSTNAME_COMMAND of compose files call the others.
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends curl net-tools netcat-openbsd procps \
+    && apt-get install -y --no-install-recommends curl net-tools netcat-openbsd procps tini \
     && rm -rf /var/lib/apt/lists/* /var/cache/apt/*
 # Group 0 may write wherever the node does, for clusters that give every container a user of its own. Anyone may
 # write to the data directories, because a tmpfs there belongs to root and takes their mode. Files for apache/kafka

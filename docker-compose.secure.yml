@@ -15,6 +15,8 @@ x-image: &image
     context: .
     args: {PYTHON_IMAGE: "${PYTHON_IMAGE:-python:3.11-slim-bookworm}"}
   image: ${BARNABAS_IMAGE:-barnabas}
+  # A missing image is built. Without this line, Compose would first ask a public registry for that name.
+  pull_policy: never
   init: true
   read_only: true
   tmpfs: [/tmp]

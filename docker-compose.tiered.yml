@@ -37,6 +37,8 @@ services:
       context: .
       args: {PYTHON_IMAGE: "${PYTHON_IMAGE:-python:3.11-slim-bookworm}"}
     image: ${BARNABAS_IMAGE:-barnabas}
+    # A missing image is built. Without this line, Compose would first ask a public registry for that name.
+    pull_policy: never
     restart: unless-stopped
     stop_grace_period: 60s
     read_only: true

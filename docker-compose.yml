@@ -14,6 +14,8 @@ x-node: &node
     context: .
     args: {PYTHON_IMAGE: "${PYTHON_IMAGE:-python:3.11-slim-bookworm}"}
   image: ${BARNABAS_IMAGE:-barnabas}
+  # A missing image is built. Without this line, Compose would first ask a public registry for that name.
+  pull_policy: never
   restart: unless-stopped
   # Moving leadership away and closing the logs takes well under a second each; a loaded disk may need longer.
   stop_grace_period: 60s

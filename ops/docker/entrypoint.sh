@@ -1,6 +1,8 @@
 #!/bin/sh
 # `docker run IMAGE COMMAND ...` runs a Barnabas command or any other program, as Apache Kafka's images do.
 set -eu
+# PID 1 inherits orphaned processes, such as those of a health check that has timed out. They stay zombies unless it reaps them.
+if [ $$ = 1 ] && command -v tini > /dev/null; then exec tini -- sh "$0" "$@"; fi
 if [ "$*" = serve ] && ! env | grep -Eq '^KAFKA_(CFG_)?(PROCESS_ROLES|ZOOKEEPER_CONNECT|(ADVERTISED_)?(LISTENERS|HOST_NAME))=.'; then
     # An unconfigured node must be reachable from outside its container. Explicit settings are left unchanged.
     export KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092

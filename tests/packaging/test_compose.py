@@ -160,6 +160,12 @@ def test_the_image_installs_only_what_the_lock_file_names() -> None:
     assert [("--require-hashes" in line, "--no-deps" in line) for line in installs] == [(True, False), (False, True)]
 
 
+@pytest.mark.parametrize("file", sorted(ROOT.glob("docker-compose*.yml")), ids=lambda each: each.name)
+def test_no_registry_is_asked_for_the_image_that_a_file_builds(file) -> None:
+    services = yaml.safe_load(file.read_text())["services"].values()
+    assert {each.get("pull_policy") for each in services if "build" in each} == {"never"}
+
+
 def test_the_image_runs_without_privileges() -> None:
     final = DOCKERFILE.rpartition("\nFROM ")[2]
     assert re.search(r"^USER barnabas$", final, re.MULTILINE)

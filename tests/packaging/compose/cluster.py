@@ -18,7 +18,7 @@ from confluent_kafka import Consumer, KafkaError, Message, Producer
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from tests.packaging.compose.engine import DEADLINE_S, ROOT, Check, CheckError, Project, say
+from tests.packaging.compose.engine import DEADLINE_S, ROOT, Check, CheckError, Project, say, wait_for
 from tests.packaging.compose.usage import check_commands, check_watcher, run_recipe
 from tests.support.manual import blocks
 from tests.support.ports import free_ports
@@ -51,6 +51,7 @@ def check(*, grafana: bool, keep: bool) -> Check:
             say(f"up and healthy after {time.monotonic() - started:.1f} s: {bootstrap}")
             _use_from_containers(project)
             seen = _nodes_die_under_load(project, bootstrap)
+            _start_after_two_nodes_were_down(project)
             assert TOPIC in console_page(f"localhost:{ports['CONSOLE_PORT']}", "topics")
             return f"{seen}; the console shows the topic; {_prometheus_sees_it(ports['PROMETHEUS_PORT'])}"
 
@@ -58,7 +59,7 @@ def check(*, grafana: bool, keep: bool) -> Check:
 
 
 def _use_from_containers(project: Project) -> None:
-    _, inside, from_container = blocks("start/containers", "Several nodes", "sh")
+    _, inside, from_container, _ = blocks("start/containers", "Several nodes", "sh")
     run_recipe(project, inside)
     assert (project.folder / "orders.csv").read_text() == "id\n1\n"
     assert "id" in run_recipe(project, from_container)
@@ -70,6 +71,13 @@ def _use_from_containers(project: Project) -> None:
         findings
     )
     run_recipe(project, f"{container} barnabas doctor -b node2:19092")
+
+
+def _start_after_two_nodes_were_down(project: Project) -> None:
+    project.compose("stop", "node2", "node3")
+    wait_for(lambda: project.health("node1") == "running unhealthy", "node1 reports that it cannot serve")
+    run_recipe(project, blocks("start/containers", "Several nodes", "sh")[-1])
+    assert [project.health(node) for node in NODES] == ["running healthy"] * 3
 
 
 def console_page(address: str, path: str) -> str:

@@ -51,12 +51,18 @@ def _run() -> str:
     with _container(start) as name:
         outputs = [docker(*line.replace("kafka", name).split()[1:]) for line in use.splitlines()]
         assert "one" in outputs[-1]
+        _check_orphans_are_reaped(name)
     with _container(*blocks("start/containers", "The console", "sh")) as name:
         docker("exec", name, "barnabas", "produce", "orders", "one")
         log = subprocess.run(["docker", "logs", name], capture_output=True, text=True, check=True).stderr
         ((port, query),) = re.findall(r"the console is at http://127.0.0.1:(\d+)/(\S+)", log)
         assert "orders" in console_page(docker("port", name, port).strip(), f"topics{query}")
     return "both containers are healthy, and the console opens with the key from the log"
+
+
+def _check_orphans_are_reaped(container: str) -> None:
+    orphan = docker("exec", container, "sh", "-c", "sleep 1 > /dev/null 2>&1 & echo $!").strip()
+    wait_for(lambda: orphan not in docker("exec", container, "ls", "/proc").split(), "the orphan is reaped", 60)
 
 
 def _other_port() -> str:
