@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from broker.environment.environment import SystemRandom
 from broker.node.formatting import generate_cluster_id
 from client.addresses import Address
-from commands.setup import adoption, backup_checks, backup_encryption, backup_moves, backup_store
+from commands.setup import adoption, backup_checks, backup_encryption, backup_moves, backup_store, leftover_settings
 from commands.setup.carried_settings import SettingsPlanner
 from commands.setup.client_files import read_client_ca
 from commands.setup.cluster_key import BACKUP, CA, CREDENTIALS, ClusterKey, create_key, read_key, renew_revisions
@@ -70,7 +70,8 @@ def run(options: argparse.Namespace) -> None:
     else:
         setup = _plan_existing_cluster(installation, host, options)
     setup.plan_start()
-    if setup.has_new_disk:
+    if setup.directories_with_new_disk is not None:
+        leftover_settings.plan_removal(setup, setup.directories_with_new_disk)
         setup.plan.add(f"Wait until node {setup.node.id} has copied its partitions", lambda: _wait_for_replicas(setup))
     if options.retention is not None:
         plan_chosen_retention(setup, options.retention)
@@ -81,6 +82,7 @@ def run(options: argparse.Namespace) -> None:
     if setup.plan.execute(is_dry_run=options.dry_run, is_confirmed=options.yes):
         installation.restore_marker.unlink(missing_ok=True)
         _print_summary(setup, options)
+        leftover_settings.warn_of_cordon(setup)
 
 
 def _plan_new_cluster(installation: Installation, host: Host, options: argparse.Namespace) -> NodeSetup:

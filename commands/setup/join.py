@@ -14,7 +14,7 @@ from client.addresses import Address
 from client.client import Client
 from client.errors import ClientError
 from client.topics import all_topics
-from commands.setup import backup_checks, backup_store
+from commands.setup import backup_checks, backup_store, leftover_settings
 from commands.setup.carried_settings import SettingsPlanner, ask_for_settings
 from commands.setup.cluster_key import BACKUP, ClusterKey
 from commands.setup.given_secret import check_used, find_given_secret
@@ -73,6 +73,7 @@ def run(options: argparse.Namespace) -> None:
             _ask_about_only_copies(setup, client)
         setup.plan_format(directories)
         setup.plan_start()
+        leftover_settings.plan_removal(setup, directories, is_new_member=node.id not in cluster.members)
         setup.plan.add(
             f"Check that the other nodes reach node {node.id}",
             lambda: check_own_ports(setup, client, is_new=not has_data),
@@ -94,6 +95,7 @@ def run(options: argparse.Namespace) -> None:
         if setup.plan.execute(is_dry_run=options.dry_run, is_confirmed=options.yes):
             installation.restore_marker.unlink(missing_ok=True)
             _print_summary(setup, cluster, has_asked_for_vote=options.vote)
+            leftover_settings.warn_of_cordon(setup)
 
 
 def _connect(key: ClusterKey, keys: HostKeys, options: argparse.Namespace) -> Client:

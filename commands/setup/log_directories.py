@@ -79,7 +79,9 @@ def ask_about_empty(plan: Plan, directories: LogDirectories) -> None:
 def check_can_start(installation: Installation, node: NodeSpec) -> None:
     """For the commands that restart a node without formatting. The node itself explains a lost first directory."""
     if unformatted := [each for each in read_directories(installation, node).unformatted if each != node.data]:
+        join = installation.format_command("join", str(node.id), node.host)
+        init = installation.format_command("init", node.host)
         raise SetupError(
             f"the node would not start, because {', '.join(map(str, unformatted))} of log.dirs is not formatted. If "
-            f"its disk is not mounted, mount it. For a new disk, run `{installation.format_command('init', node.host)}`"
+            f"its disk is not mounted, mount it. For a new disk, run `{join}`, or `{init}` if the cluster is down"
         )

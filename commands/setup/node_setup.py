@@ -65,7 +65,8 @@ class NodeSetup:
         self._is_upgrade = False
         self._has_planned_files = False
         self._new_receivers: dict[str, str] = {}
-        self.has_new_disk = False
+        self.directories_with_new_disk: LogDirectories | None = None
+        """`plan_format` sets it if the node keeps its metadata, and gets another directory."""
         self.must_save_key = False
         """`plan_files` sets it for a new CA, backup or receiver. A command sets it before that for other changes."""
 
@@ -281,7 +282,7 @@ class NodeSetup:
         if self.node.data in directories.unformatted:
             self.plan_new_data(text, format_directories)
         elif directories.unformatted:
-            self.has_new_disk = True
+            self.directories_with_new_disk = directories
             self.require_restart()
             self.plan.add(text, format_directories)
 

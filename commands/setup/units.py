@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import pwd
 import re
 import sys
@@ -82,18 +83,43 @@ def build_unit(name: str, data: Path) -> str:
 
 
 def update_unit_exceptions(installation: Installation, config: NodeConfig) -> None:
-    """Lets a hardened unit use the folders and ports in the node's file, which the user may have edited."""
+    """Adapts a generated unit to the folders and ports in the node's file, which the user may have edited."""
     unit = UNIT_FOLDER / NODE_UNIT
     text = unit.read_text(errors="replace") if unit.exists() else ""
-    if not (has_header(text) and parse_unit(text).keys() & {"Service.ProtectSystem", "Service.CapabilityBoundingSet"}):
+    if not has_header(text):
         return
-    file = UNIT_FOLDER / f"{NODE_UNIT}.d" / "10-folders-and-ports.conf"
-    if lines := build_unit_exceptions(installation, config):
+    _write_drop_in(installation, "10-disks.conf", "Unit", build_mount_dependencies(installation, config))
+    if parse_unit(text).keys() & {"Service.ProtectSystem", "Service.CapabilityBoundingSet"}:
+        _write_drop_in(
+            installation, "10-folders-and-ports.conf", "Service", build_unit_exceptions(installation, config)
+        )
+
+
+def _write_drop_in(installation: Installation, name: str, section: str, lines: list[str]) -> None:
+    file = UNIT_FOLDER / f"{NODE_UNIT}.d" / name
+    if lines:
         header = f"# `barnabas service restart` derives this file from {installation.server_settings}."
         make_folder(file.parent, 0o755)
-        write_file(file, "\n".join([header, "[Service]", *lines, ""]).encode(), PUBLIC)
+        write_file(file, "\n".join([header, f"[{section}]", *lines, ""]).encode(), PUBLIC)
     else:
         file.unlink(missing_ok=True)
+
+
+def build_mount_dependencies(installation: Installation, config: NodeConfig) -> list[str]:
+    """Returns the lines that start the node after its further disks are mounted, and stop it before they are unmounted.
+
+    With RequiresMountsFor=, as for the first disk, systemd would stop the whole node when one of them disappears.
+    WantsMountsFor= needs systemd 256, so these lines name each mount unit that could hold a directory."""
+    folders = {(installation.folder / each).resolve() for each in config.log_dirs if each != config.metadata_log_dir}
+    paths = sorted({path for each in folders for path in (each, *each.parents) if path.name})
+    names = " ".join(f"{_escape_path(each)}.mount" for each in paths)
+    return [f"Wants={names}", f"After={names}"] if names else []
+
+
+def _escape_path(path: Path) -> str:
+    """Escapes an absolute path as `systemd-escape --path` does."""
+    escaped = re.sub(rb"^\.|[^\w:./]", lambda found: rb"\x%02x" % found[0][0], os.fsencode(path)[1:])
+    return escaped.decode().replace("/", "-")
 
 
 def build_unit_exceptions(installation: Installation, config: NodeConfig) -> list[str]:

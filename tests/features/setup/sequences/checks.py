@@ -1,6 +1,7 @@
 """The state that the cluster must have once its owner has followed all advice."""
 
 import json
+from functools import partial
 
 from commands.setup.environment_file import read_variables
 from config.backup_secret import SECRET_VARIABLE
@@ -39,6 +40,20 @@ def check_cluster(owner):
         )
         owner.backups[first[URL]] = owner.saved_keys[-1]
     return first[URL]
+
+
+def check_cordon(owner, host, retired, *, was_interrupted):
+    """Follows an `init` or `join` on the host. `retired` are the directories that have returned with their data.
+
+    After an interruption, the command may leave a new disk cordoned, but must then name the remedy."""
+    list_cordoned = partial(owner.machines.list_cordoned, host, owner.nodes[host])
+    cordoned = list_cordoned()
+    assert retired <= cordoned, "a retired disk takes partitions again"
+    assert was_interrupted or retired == cordoned, "a new disk is cordoned"
+    assert bool(cordoned) == bool(owner.cordon_remedy), f"the command is wrong about the cordon of {cordoned}"
+    if cordoned:
+        owner.run(host, *owner.cordon_remedy)
+        owner.machines.wait_until(lambda: not list_cordoned())
 
 
 def check_repetition(owner, host, *words, variables=None):

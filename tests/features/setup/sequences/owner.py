@@ -12,6 +12,7 @@ from tests.features.setup.sequences.interruption import EXIT_CODE
 
 SAVE_KEY = re.compile(r"Save \S*cluster\.key (again|in place)")
 PASS_KEY_ON = re.compile(r"copy the key to each", re.I)
+UNCORDON = re.compile(r"is cordoned.* barnabas (config unset broker \d+ \S+)`")
 CHANGES_MAX = 14
 
 
@@ -32,6 +33,9 @@ class Owner:
         self.last_value = None
         self.wanted = {}
         """The owner's last choice of each setting. One is absent if either of two values would be right."""
+        self.cordon_remedy = None
+        """The command that the last `init` or `join` has named to remove a cordon."""
+        self.interruptions = 0
         self.edits = defaultdict(list)
         self._numbers = count(1)
 
@@ -81,6 +85,9 @@ class Owner:
             self.saved_keys.append(host.key.read_bytes())
         if PASS_KEY_ON.search(output) and host not in self.keys_to_pass_on:
             self.keys_to_pass_on.append(host)
+        if words[0] in ("init", "join"):
+            self.cordon_remedy = found[1].split() if (found := UNCORDON.search(output)) else None
+        self.interruptions += code == EXIT_CODE
         return code, output
 
     def run(self, host, *words, variables=None, may_refuse=None):

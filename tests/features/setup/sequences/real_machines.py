@@ -6,7 +6,9 @@ import time
 from unittest.mock import patch
 
 from admin.backup_status import OK, backup_status
+from client.log_dirs import describe_log_dirs
 from commands.setup.installation import Installation
+from commands.setup.leftover_settings import read_dynamic_settings
 from commands.setup.members import connect_as_admin, read_broker_settings
 from commands.setup.services import PROGRAM
 from tests.features.setup.nodes import kill_services
@@ -32,6 +34,19 @@ class RealMachines:
 
     def list_directories(self, host, node_id):
         return {each["directory"] for each in host.rows("cluster", "dirs") if each["broker"] == node_id}
+
+    def list_cordoned(self, host, node_id):
+        with connect_as_admin(Installation(str(host.folder))) as client:
+            directories, failures = describe_log_dirs(client, [node_id])
+        assert not failures
+        return {each.path for each in directories if each.is_cordoned}
+
+    def read_dynamic_settings(self, host, node_id):
+        with connect_as_admin(Installation(str(host.folder))) as client:
+            return read_dynamic_settings(client, node_id)
+
+    def wait_until(self, condition):
+        poll(condition, bool)
 
     def back_up(self, host, value):
         """Writes a record, and waits until the backup has it."""

@@ -1,5 +1,6 @@
 """A model of the nodes that the setup commands start. They read real files, and write points to real stores."""
 
+from collections import defaultdict
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
@@ -13,6 +14,7 @@ from client.availability.rules import Liveness
 from client.errors import UnreachableError
 from commands.setup.file_changes import read_settings
 from commands.setup.host_checks import read_identity
+from commands.setup.leftover_settings import CORDONED
 from commands.setup.members import Member, Membership
 from commands.setup.node_settings import NodeSpec, read_spec
 from commands.setup.plan import SetupError
@@ -71,6 +73,8 @@ class SimulatedCluster:
         self.running = {}
         """By the node's folder."""
         self.registered = {}
+        self.broker_settings = defaultdict(dict)
+        """The dynamic settings by node id. As in Kafka, they outlive the registration."""
         self.voters = {1}
         self.generation = ""
         self.key_serial = None
@@ -91,6 +95,7 @@ class SimulatedCluster:
             raise SetupError("`barnabas restore` has failed: a directory has the data of a node")
         point = Chain(node.open_backup()).latest()
         self.registered, self.voters, self.generation = {}, {1}, uuid4().hex
+        self.broker_settings.clear()
         self.last_value, self.key_serial = point.metadata_key, point.metadata_offset
         self._append_point(node, point)
         self.format(installation)
@@ -165,8 +170,20 @@ class SimulatedCluster:
             raise UnreachableError("no node responds")
         return serving
 
+    def list_usable_settings(self, node):
+        """A node ignores a cordon that names a path outside its log.dirs."""
+        stored = dict(self.broker_settings[node.spec.id])
+        if not {*stored.get(CORDONED, "*").split(",")} <= {"*", *map(str, node.directories)}:
+            del stored[CORDONED]
+        return stored
+
+    def alter_settings(self, node_id, changes, deletions=()):
+        assert any(each.spec.id == node_id for each in self.running.values()), "only a running broker accepts settings"
+        settings = self.broker_settings[node_id] | changes
+        self.broker_settings[node_id] = {name: value for name, value in settings.items() if name not in deletions}
+
     def describe_settings(self, node, *, reports_secret_id):
-        settings = {**node.settings, SECRET_KEY: "", GENERATION: self.generation}
+        settings = {**node.settings, **self.list_usable_settings(node), SECRET_KEY: "", GENERATION: self.generation}
         if reports_secret_id and node.backup[0]:
             settings["barnabas.backup.status.secret.id"] = node.secret.id.hex() if node.secret else ""
         return settings

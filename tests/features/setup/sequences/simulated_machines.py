@@ -15,6 +15,7 @@ from commands.setup import grow, init, join, replace_key, service  # noqa: F401 
 from commands.setup.certificates import decode_authority
 from commands.setup.cluster_key import read_key
 from commands.setup.installation import Installation
+from commands.setup.leftover_settings import CORDONED
 from commands.setup.node_settings import load_config
 from commands.setup.plan import Plan, SetupError
 from commands.setup.services import Services
@@ -122,6 +123,8 @@ class SimulatedMachines:
             "observe_votes": lambda client: self._read_membership(client).votes,
             "read_broker_settings": lambda client, node, *_: self._describe(client.list_serving()[node]),
             "ask_for_settings": lambda client, node: select_cluster_settings(client.list_serving()[node].settings),
+            "read_dynamic_settings": lambda client, node: cluster.list_usable_settings(client.list_serving()[node]),
+            "alter_configs": lambda _, resource, *changes: cluster.alter_settings(int(resource.name), *changes),
             "all_topics": lambda _: [],
             "list_users": lambda _: ([], []),
             "can_log_in": lambda *_: True,
@@ -172,6 +175,8 @@ class SimulatedMachines:
             with redirect_stdout(self._output), redirect_stderr(self._output):
                 if words == ["cluster", "grow"]:
                     code = self._grow(host)
+                elif words[0] in ("cluster", "config"):
+                    code = self._change_cluster(words)
                 else:
                     options = _build_parser()[0].parse_args(words)
                     code = options.run(options)
@@ -187,6 +192,21 @@ class SimulatedMachines:
         local.plan.execute(is_dry_run=False)
         return 0
 
+    def _change_cluster(self, words):
+        """Models only the lasting effects of these commands."""
+        match words:
+            case ["cluster", "decommission", node, "--yes", *directory]:
+                self._cluster.alter_settings(int(node), {CORDONED: directory[-1] if directory else "*"})
+            case ["cluster", "unregister", node, "--yes"]:
+                del self._cluster.registered[int(node)]
+            case ["config", "set", "broker", node, setting]:
+                self._cluster.alter_settings(int(node), dict([setting.split("=")]))
+            case ["config", "unset", "broker", node, name]:
+                self._cluster.alter_settings(int(node), {}, [name])
+            case _:
+                raise AssertionError(f"the model lacks {words}")
+        return 0
+
     def kill(self, host):
         self._cluster.running.pop(host.folder, None)
 
@@ -195,6 +215,16 @@ class SimulatedMachines:
 
     def list_directories(self, host, node_id):
         return set(map(str, self._cluster.running[host.folder].directories))
+
+    def list_cordoned(self, host, node_id):
+        cordon = self.read_dynamic_settings(host, node_id).get(CORDONED)
+        return self.list_directories(host, node_id) if cordon == "*" else set(cordon.split(",") if cordon else ())
+
+    def read_dynamic_settings(self, host, node_id):
+        return self._cluster.list_usable_settings(self._cluster.running[host.folder])
+
+    def wait_until(self, condition):
+        assert condition()
 
     def back_up(self, host, value):
         self._cluster.last_value = value

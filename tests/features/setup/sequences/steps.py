@@ -13,6 +13,7 @@ from tests.features.setup.sequences.checks import (
     NOTIFY,
     URL,
     check_cluster,
+    check_cordon,
     check_repetition,
     read_shared_settings,
 )
@@ -176,16 +177,70 @@ def prepare_disk(owner, host, disk):
     owner.run(host, *words, *host.place)
 
 
-def add_disk(owner):
-    host = owner.choose_host()
+def add_disk(owner, host=None):
+    host = host or owner.choose_host()
     disk = host.folder / owner.name("disk")
     disk.mkdir()
-    line = f"log.dirs={host.settings['log.dirs']}"
-    host.file.write_text(host.file.read_text().replace(line, f"{line},{disk}"))
-    owner.edits[host.file].append(f",{disk}")
+    append_directory(owner, host, disk)
     owner.run_once(host, "service", "restart")
     assert owner.machines.find_process(host), "a restart with a new disk leaves the node stopped"
     prepare_disk(owner, host, disk)
+    return disk
+
+
+def append_directory(owner, host, disk):
+    line = f"log.dirs={host.settings['log.dirs']}"
+    host.file.write_text(host.file.read_text().replace(line, f"{line},{disk}"))
+    owner.edits[host.file].append(f",{disk}")
+
+
+def reuse_path(owner, *, is_new=None):
+    """Retires a disk, forgets to remove its cordon, and later mounts it or a new one at the same path."""
+    host = owner.choose_host()
+    disk = add_disk(owner, host)
+    owner.run(host, "cluster", "decommission", owner.nodes[host], "--yes", "--dir", disk)
+    host.file.write_text(host.file.read_text().replace(f",{disk}", ""))
+    owner.edits[host.file].remove(f",{disk}")
+    owner.run(host, "service", "restart")
+    append_directory(owner, host, disk)
+    is_new, interruptions = owner.chance(0.7) if is_new is None else is_new, owner.interruptions
+    if is_new:
+        owner.move_away(disk)
+        disk.mkdir()
+        prepare_disk(owner, host, disk)
+    else:
+        owner.run(host, "service", "restart")
+        owner.random.choice([lambda: owner.join(host), lambda: owner.run(host, "init", *host.place)])()
+    check_cordon(owner, host, set() if is_new else {str(disk)}, was_interrupted=owner.interruptions > interruptions)
+
+
+def reuse_number(owner, *, is_new=None, is_unregistered=None):
+    """Retires the last node, and then joins it or a new machine with its number."""
+    if len(owner.nodes) == 1:
+        add_machine(owner)
+    check_cluster(owner)
+    first, *_, host = owner.nodes
+    node_id, setting = owner.nodes[host], "max.connections"
+    owner.run(first, "config", "set", "broker", node_id, f"{setting}=500")
+    if owner.is_grown:  # No other machine can take its replicas, so only the first step of a decommission works.
+        owner.run(first, "config", "set", "broker", node_id, "cordoned.log.dirs=*")
+    else:
+        owner.run(first, "cluster", "decommission", node_id, "--yes")
+    owner.run(host, "service", "stop")
+    if is_unregistered is None:
+        is_unregistered = not owner.is_grown and owner.chance(0.7)
+    if is_unregistered:
+        owner.run(first, "cluster", "unregister", node_id, "--yes")
+    is_new, interruptions = owner.chance(0.7) if is_new is None else is_new, owner.interruptions
+    if is_new:
+        owner.move_away(host.folder)
+    owner.join(host, *owner.bring_key(host, first.key.read_bytes()))
+    was_interrupted = owner.interruptions > interruptions
+    if not was_interrupted:
+        is_kept = setting in owner.machines.read_dynamic_settings(host, node_id)
+        assert is_kept != (is_new and is_unregistered), "only the successor of a retired node loses its settings"
+    retired = set() if is_new else set(host.settings["log.dirs"].split(","))
+    check_cordon(owner, host, retired, was_interrupted=was_interrupted)
 
 
 def lose_disk(owner):
@@ -264,6 +319,8 @@ STEPS = (
     restore_earlier,
     restore_earlier,
     restore_newest,
+    reuse_number,
+    reuse_path,
 )
 
 

@@ -46,6 +46,17 @@ def test_a_second_disk(owner):
     check_cluster(owner)
 
 
+@pytest.mark.parametrize("is_unregistered", [True, False])
+@pytest.mark.parametrize("is_new", [True, False])
+def test_only_the_retired_machine_is_cordoned_under_its_number(owner, is_new, is_unregistered):
+    steps.reuse_number(owner, is_new=is_new, is_unregistered=is_unregistered)
+
+
+@pytest.mark.parametrize("is_new", [True, False])
+def test_only_the_retired_disk_is_cordoned_at_its_path(owner, is_new):
+    steps.reuse_path(owner, is_new=is_new)
+
+
 def edit(file, old, new):
     assert old in file.read_text()
     file.write_text(file.read_text().replace(old, new))

@@ -23,3 +23,14 @@ def test_simulated_nodes(tmp_path, monkeypatch, seed):
 def test_real_nodes(tmp_path, seed):
     with folder_nodes(tmp_path) as hosts:
         steps.run_sequence(Owner(RealMachines(hosts), tmp_path, seed), 4)
+
+
+@pytest.mark.long
+@pytest.mark.timeout(3000)
+@pytest.mark.parametrize("is_new", [True, False])
+def test_real_nodes_reuse_a_number_and_a_path(tmp_path, is_new):
+    with folder_nodes(tmp_path) as hosts:
+        owner = Owner(RealMachines(hosts), tmp_path, 0, interruption_rate=0)
+        steps.found(owner)
+        steps.reuse_number(owner, is_new=is_new, is_unregistered=True)
+        steps.reuse_path(owner, is_new=is_new)

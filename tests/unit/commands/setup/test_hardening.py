@@ -52,3 +52,16 @@ def test_unit_allows_the_configured_folders_and_ports(released, tmp_path, monkey
         "AmbientCapabilities=CAP_NET_BIND_SERVICE",
     ]
     assert read_exceptions("log.dirs=/srv/a", "barnabas.backup.url=file:///srv/b", "gateway.rest.port=-1") == []
+
+
+def test_the_node_starts_after_its_further_disks_are_mounted(released, tmp_path, monkeypatch):
+    def read_drop_in(directories):
+        add_settings(released, f"log.dirs={directories}")
+        units.update_unit_exceptions(released, load_config(released))
+        return [line for file in tmp_path.glob("*.d/10-disks.conf") for line in file.read_text().splitlines()[1:]]
+
+    monkeypatch.setattr(units, "UNIT_FOLDER", tmp_path)
+    (tmp_path / "barnabas.service").write_text(units.build_unit("barnabas.service", SYSTEM_DATA))
+    names = r"disks.mount disks-my\x20disk\x2d2.mount"
+    assert read_drop_in("/srv/a,/disks/my disk-2") == ["[Unit]", f"Wants={names}", f"After={names}"]
+    assert read_drop_in("/srv/a") == []
