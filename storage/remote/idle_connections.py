@@ -63,7 +63,7 @@ class IdleConnectionMonitor:
 
 
 def _connections() -> Iterator[tuple[socket.socket, tuple[int, bytes]]]:
-    """Yields each TCP connection with its inode and its byte counters."""
+    """Yields each TCP connection with its inode and its byte counters, unless those are unknown."""
     if sys.platform == "linux":
         for name in os.listdir(_DESCRIPTORS):
             with suppress(OSError):
@@ -76,7 +76,8 @@ def _connections() -> Iterator[tuple[socket.socket, tuple[int, bytes]]]:
                     continue
                 with connection:
                     info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _BYTE_COUNTERS.stop)
-                    if len(info) == _BYTE_COUNTERS.stop:
+                    # gVisor leaves both at zero. Linux counts the SYN of a connection that this process has opened.
+                    if len(info) == _BYTE_COUNTERS.stop and any(info[_BYTE_COUNTERS]):
                         yield connection, (os.fstat(descriptor).st_ino, info[_BYTE_COUNTERS])
     else:
         yield from ()
