@@ -75,7 +75,9 @@ def normalize(data: msgspec.Raw) -> bytes:
     Members keep their order, as in Confluent's proxy and in serializers. Sorted keys would differ from theirs."""
     try:
         return msgspec.json.encode(_NORMALIZING.decode(data))
-    except (ValueError, ArithmeticError, RecursionError, msgspec.DecodeError) as error:
+    except ArithmeticError:
+        raise SerializationError("it cannot be normalized: the exponent of a number is out of range") from None
+    except (ValueError, RecursionError, msgspec.DecodeError) as error:
         raise SerializationError(f"it cannot be normalized: {error}") from None
 
 

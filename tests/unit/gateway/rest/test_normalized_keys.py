@@ -23,3 +23,9 @@ def test_a_key_gets_one_spelling_and_keeps_its_value(given, stored):
 def test_a_key_without_a_normal_form_is_refused(given):
     with pytest.raises(SerializationError, match="cannot be normalized"):
         normalize(msgspec.Raw(given))
+
+
+@pytest.mark.parametrize("exponent", [b"9" * 30, b"-" + b"9" * 30])
+def test_an_exponent_out_of_range_is_named(exponent):
+    with pytest.raises(SerializationError, match="the exponent of a number is out of range"):
+        normalize(msgspec.Raw(b'{"a":1e%b}' % exponent))
