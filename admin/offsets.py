@@ -69,6 +69,13 @@ def parse_time_spec(text: str) -> int:
     return parse_timestamp(f"@{when}" if when.isdecimal() else when.removeprefix("-"))
 
 
+def is_reversed(start: OffsetSpec, end: OffsetSpec) -> bool:
+    """Tells whether a range ends before it begins, in any partition."""
+    if start.kind is not end.kind:
+        return False
+    return start.value < end.value if start.kind is OffsetSpecKind.BEFORE_END else start.value > end.value
+
+
 def resolve_offsets(
     client: Client, partitions: Collection[TopicPartition], where: OffsetSpec, *, reads_committed: bool = False
 ) -> Offsets:

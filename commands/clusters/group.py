@@ -18,7 +18,7 @@ from client.coordinators import list_completely
 from client.errors import ClientError, check
 from client.groups import CLASSIC, SHARE, STREAMS, Group, Listing, Member, delete_group, list_all_groups
 from client.name_matching import UnknownNameError, did_you_mean, is_pattern, match_names
-from client.offsets import Offsets, within_log
+from client.offsets import Offsets, leaders, within_log
 from client.partial_reader import PartialReader
 from client.time_lag import describe_time_lag
 from commands.clusters.arguments import add_action, add_actions, client_of, output_format, wanted_states
@@ -29,6 +29,7 @@ from commands.offset_file import offsets_for, read_offsets
 from commands.terminal.questions import confirm, describe_names
 from commands.terminal.rows import Column, OutputMode, Row, show, show_details, warn
 from common.exits import FAILED, OK
+from common.listing import some_of
 from common.quantities import pluralize
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
 
@@ -252,8 +253,13 @@ def _plan_seek(client: Client, positions: Offsets, options: argparse.Namespace) 
     if not positions and not chosen:
         raise ClientError(f"Group {options.name} has no offsets: name topics with --topic")
     partitions = chosen or sorted(positions)
+    uncommitted = (
+        [] if chosen else sorted(leaders(client, {each.topic for each in positions}).keys() - positions.keys())
+    )
     if options.to is not None:
-        return resolve_offsets(client, partitions, options.to)
+        return resolve_offsets(client, [*partitions, *uncommitted], options.to)
+    if uncommitted:
+        warn(f"{some_of(uncommitted)} will be skipped, because the group has no offset there from which to count")
     without = [str(each) for each in partitions if each not in positions]
     if without:
         raise ClientError(f"Group {options.name} has no offset in {', '.join(without)} from which to count")

@@ -16,7 +16,7 @@ from typing import Final
 from admin.dead_letters.letters import DeadLetterQueue
 from admin.dead_letters.replay import Origin, Replay, ReplayResult, TimeRange, describe_overwrites, other_readers
 from client.producer import Producer
-from commands.clusters.arguments import client_of, output_format
+from commands.clusters.arguments import client_of, output_format, usage_error
 from commands.terminal.questions import confirm, describe_names
 from commands.terminal.rows import Column, Row, show
 from common.escaping import escape
@@ -35,6 +35,10 @@ _COLUMNS: Final = (
 
 
 def run(options: argparse.Namespace) -> int:
+    if options.since is not None and options.until is not None and options.since > options.until:
+        usage_error(
+            options, "the range ends before it begins: give --since the earlier time, and --until the later one"
+        )
     counts: Counter[Origin | None] = Counter()
 
     def rows(replay: Replay) -> Iterator[Row]:

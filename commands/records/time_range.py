@@ -68,7 +68,8 @@ class TimeRange:
         return records.select(inside), False
 
     def _end_after(self, records: Records, log_end: int | None) -> None:
-        if records.timestamp_type != LOG_APPEND_TIME and records.next_offset != log_end:
+        is_empty = self._since_ms >= self.until_ms
+        if not is_empty and records.timestamp_type != LOG_APPEND_TIME and records.next_offset != log_end:
             self.incomplete.add(records.partition)
 
 

@@ -12,7 +12,7 @@ from confluent_kafka import Producer
 
 from tests.support.damaged_topic import write_damaged_topic
 from tests.support.hanging_transaction import UNVERIFIED, make_hanging
-from tests.support.kafka_commands import command, words
+from tests.support.kafka_commands import Commands, command, words
 from tests.support.node import ROOT, BarnabasNode
 from tests.support.waiting import DEADLINE_S
 
@@ -112,6 +112,30 @@ def test_a_group_resumes_at_the_offsets_that_were_set(node: BarnabasNode) -> Non
     assert said(node, *consume, "-e") == b"a\nb\nc\n"
     said(node, "group delete", "walkers", "-y")
     assert not rows(said(node, "group list", "walkers", code=1))
+
+
+def test_seek_includes_the_partitions_without_an_offset(node: BarnabasNode) -> None:
+    run = Commands(node.bootstrap)
+    run.text("topic create halves -p 2")
+    run.text("group seek half -t halves:0 --to start -y")
+    assert "halves-1 will be skipped" in run.run("group seek half --by 1 -y").errors
+    assert [each["partition"] for each in run.rows("group seek half --to start -y")] == [0, 1]
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "consume orders -o @1h -u @2h",
+        "consume orders -o 7 -u 3",
+        "consume orders -o +7 -u +3",
+        "consume orders -o -3 -u -7",
+        "group replay workers --since 1h --until 2h",
+    ],
+)
+def test_a_range_that_ends_before_it_begins_is_a_usage_error(node: BarnabasNode, line: str) -> None:
+    done = subprocess.run([*words(line), "-b", node.bootstrap], capture_output=True, cwd=ROOT, timeout=DEADLINE_S)
+    assert done.returncode == 2
+    assert b"the range ends before it begins" in done.stderr
 
 
 def test_a_topic_pattern_does_not_match_internal_topics(node: BarnabasNode) -> None:

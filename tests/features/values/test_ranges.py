@@ -68,6 +68,7 @@ def test_a_range_of_times_reads_a_large_log_only_if_asked(tools, monkeypatch):
     assert tools.consume_values(topic, "-u", "@20") == [1, 2, 3]
     assert f"may have stopped early in {topic}-0" in tools.warnings
     assert (tools.consume_values(topic, "-u", "@20", "--full-scan"), tools.warnings) == ([1, 2, 3, 4], "")
+    assert (tools.consume_values(topic, "-o", "@20", "-u", "@20"), tools.warnings) == ([], "")
     ordered = timed(tools, 1, 2, 3, 4, 5, config={"message.timestamp.type": "LogAppendTime"})
     assert (tools.consume_values(ordered, "-u", "@20"), tools.warnings) == ([], "")
 
