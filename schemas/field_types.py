@@ -17,11 +17,11 @@ class Kind(StrEnum):
     UINT32 = "uint32"
     UINT64 = "uint64"
     INTEGER = "integer"
-    """An integer of any size, in JSON Schema."""
+    """JSON Schema's integer, which has no size limit."""
     FLOAT = "float"
     DOUBLE = "double"
     NUMBER = "number"
-    """A number with any digits, in JSON Schema."""
+    """JSON Schema's number, which has no precision limit."""
     DECIMAL = "decimal"
     STRING = "string"
     BYTES = "bytes"
@@ -36,7 +36,7 @@ class Kind(StrEnum):
     ARRAY = "array"
     MAP = "map"
     UNION = "union"
-    """Two or more branches besides null."""
+    """A union with two or more branches besides null."""
     ANY = "any"
 
 
@@ -45,7 +45,7 @@ FRACTIONS = frozenset({Kind.FLOAT, Kind.DOUBLE, Kind.NUMBER, Kind.DECIMAL})
 TIMES = frozenset({Kind.DATE, Kind.TIME, Kind.TIMESTAMP, Kind.LOCAL_TIMESTAMP})
 CONTAINERS = frozenset({Kind.RECORD, Kind.ARRAY, Kind.MAP})
 ELEMENT = ""
-"""The name under which an array or a map has the type of its elements."""
+"""The key in `FieldType.members` under which an array or a map has its element type."""
 
 
 @dataclass(frozen=True)
@@ -57,15 +57,15 @@ class FieldType:
 
     kind: Kind
     is_nullable: bool = False
-    """The value may be null, or absent from the decoded JSON."""
+    """Whether the value may be null, or absent from the decoded JSON."""
     precision: int | None = None
-    """The digits of a decimal; None if each value has its own."""
+    """The total number of digits of a decimal; None if each value has its own precision."""
     scale: int | None = None
-    """The digits after the point of a decimal, or of the seconds in a time."""
+    """The number of fractional digits of a decimal, or of the seconds in a time."""
     is_required: bool = field(default=False, compare=False)
-    """A record cannot be encoded without this field."""
+    """Whether the enclosing record cannot be encoded without this field."""
     is_optional: bool = field(default=False, compare=False)
-    """A property of JSON Schema may be absent, which differs from null and from any default."""
+    """Whether this is a JSON Schema property that may be absent, which differs from being null or having a default."""
     name: str = field(default="", compare=False)
     """The full name of a Protobuf message."""
     aliases: tuple[str, ...] = field(default=(), compare=False)
@@ -77,32 +77,42 @@ class FieldType:
     number: int | None = field(default=None, compare=False)
     """The number of a Protobuf field, which identifies it in all versions."""
     oneof: str = field(default="", compare=False)
-    """The Protobuf `oneof` that has the field."""
+    """The name of the Protobuf `oneof` that contains the field."""
     size: int = field(default=0, compare=False)
-    """The bytes of an Avro `fixed`."""
+    """The size of an Avro `fixed`, in bytes."""
     logical_type: str = field(default="", compare=False)
-    """The valid logical type of an Avro type."""
+    """The name of an Avro type's logical type; empty if it has none or an invalid one."""
     read_bytes: Callable[[bytes], str | None] | None = field(default=None, compare=False, repr=False)
-    """Returns the text that an Avro logical type gives to bytes, if they are valid for it."""
+    """A function that formats the raw bytes of an Avro logical type as text, or returns None if they are invalid."""
     symbols: Mapping[str, int] = field(default_factory=dict, compare=False, repr=False)
     """The allowed strings of an enum, each with its number or position."""
     default_symbol: str | None = field(default=None, compare=False)
-    """It replaces a symbol that an Avro enum no longer has."""
+    """The symbol that an Avro enum uses in place of a symbol that it does not have."""
     load_default: Callable[[], Any] | None = field(default=None, compare=False, repr=False)
-    """Returns the field's default as decoded JSON. Raises InvalidValueError."""
+    """A function that returns the field's default as decoded JSON, or raises InvalidValueError.
+
+    None if there is no default.
+    """
     find_branch: Callable[[Any], tuple[str, Any]] | None = field(default=None, compare=False, repr=False)
-    """Returns the label of the branch that a decoded value of an Avro union has, and the value without that label."""
+    """For an Avro union, a function that returns the label of a decoded value's branch, and the value without that
+    label.
+    """
     load_members: Callable[[], Mapping[str, FieldType]] = field(default=dict, compare=False, repr=False)
 
     @cached_property
     def members(self) -> Mapping[str, FieldType]:
-        """The fields of a record, the branches of a union, or ELEMENT. They load late, because types may recurse."""
+        """The types of a record's fields or a union's branches, by name, or of an array's or map's elements, under
+        `ELEMENT`.
+
+        They are loaded lazily, because types may be recursive.
+        """
         return self.load_members()
 
     def at(self, path: Iterable[str | int]) -> FieldType | None:
         """Returns the type at a path such as `("items", 0, "price")`; None if there is no such field.
 
-        A step into a union names a branch."""
+        For a union, the next step of the path is a branch's name.
+        """
         found: FieldType | None = self
         for step in path:
             if found is None or found.kind is Kind.ANY:

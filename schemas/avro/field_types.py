@@ -1,4 +1,4 @@
-"""The field types of an Avro schema."""
+"""Describes an Avro schema's types as language-independent `FieldType`s."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _RENAMED = {"int": Kind.INT32, "long": Kind.INT64, "fixed": Kind.BYTES}
 
 
 def field_type(type_: Type, **of_field: Any) -> FieldType:
-    """`of_field` has the attributes that belong to a record's field, and not to its type."""
+    """Returns the `FieldType` of an Avro type. `of_field` has extra attributes from the record field that has it."""
     if type_.kind != "union":
         return _of_branch(type_, **{"is_nullable": type_.kind == "null", **of_field})
     branches = [each for each in type_.members if each.kind != "null"]
