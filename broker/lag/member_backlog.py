@@ -4,6 +4,10 @@ A client library hands its application one partition's fetch after the other. Du
 wait for longer than the limit although its member works at full speed.
 
 The state is in the positions, so it survives rebalances and restarts of the application.
+
+A commit counts only if its records had waited for half the limit. Otherwise a healthy partition could hide a stuck one.
+Deleted records do not count, and neither do rare commits of a partition that keeps up. Consumers that assign partitions
+themselves are judged together.
 """
 
 from __future__ import annotations
