@@ -75,7 +75,7 @@ def _problem_with_name(pattern: Pattern) -> str | None:
     if name.endswith(WILDCARD):
         beginning = name.rstrip(WILDCARD)
         form = f"{beginning} and the pattern type prefixed" if beginning else "* and the pattern type literal"
-        return f"{name} is compared with its *: give {form}"
+        return f"{name} would be matched literally, including the *: give {form}"
     problem = topic_name_problem(name.strip(".") or "x") if pattern.type is ResourceType.TOPIC else None
     return problem and f"{problem} Make an ACL for each topic."
 
@@ -108,7 +108,7 @@ def _problem_with_user(principal: str) -> str | None:
     if is_user_list(name):
         return f"{principal} is compared as one name: make an ACL for each user"
     if name.endswith(WILDCARD) and name != WILDCARD:
-        return f"{principal} is compared with its *: name one user, or all with User:*"
+        return f"{principal} would be matched literally, including the *: name one user, or all with User:*"
     compared = canonical_user(name)
     if principal != f"User:{compared}":
         return f"{principal} is compared with User:{compared}: give it in that form"

@@ -48,7 +48,7 @@ def parse_entity(words: Sequence[str]) -> tuple[dict[str, str | None], list[str]
         word = left.pop(0)
         kind = KINDS.get(word) or _DEFAULTS[word]
         if kind in entity:
-            raise QuotaSyntaxError(f"{word}: one is named already; each has quotas of its own")
+            raise QuotaSyntaxError(f"{word}: only one can be given, because each has its own quotas")
         if word in KINDS and not left:
             raise QuotaSyntaxError(f"{word}: name one; default-{word} is for all without a quota of their own")
         entity[kind] = left.pop(0) if word in KINDS else None

@@ -58,7 +58,7 @@ class VoterStatus(NamedTuple):
         """Raises ClientError if the quorum would lose its majority without this voter."""
         left = self.voters.keys() - {without}
         if not left:
-            raise ClientError(f"Controller {without} is the only one that votes")
+            raise ClientError(f"Controller {without} is the only voter")
         running = left & self.liveness.reliable_voters
         if len(running) <= len(left) // 2:
             missing = sorted(left - running)

@@ -33,5 +33,5 @@ def _parse(entry: str) -> Address:
         raise ClientError(f"Invalid url in bootstrap.servers: {entry} (it must be HOST:PORT)")
     bracketed, plain, port = found.groups()
     if int(port) > PORT_MAX:
-        raise ClientError(f"Invalid port in bootstrap.servers: {entry} (ports end at {PORT_MAX})")
+        raise ClientError(f"Invalid port in bootstrap.servers: {entry} (the highest port is {PORT_MAX})")
     return Address(bracketed or plain, int(port))

@@ -60,7 +60,7 @@ def describe_quorum(client: Client, *, of_controllers: bool) -> tuple[Quorum, di
         check(response.error_code, response.error_message or None, "describe")
         quorum = response.topics[0].partitions[0]
         if quorum.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER:
-            raise UnreachableError("The quorum has no leader at this moment")
+            raise UnreachableError("The quorum currently has no leader")
         check(quorum.error_code, quorum.error_message or None)
         endpoints = {
             node.node_id: [f"{each.name}://{_host(each.host)}:{each.port}" for each in node.listeners]

@@ -56,8 +56,8 @@ SMALL_BYTES: Final = 32 << 10
 """Requests of this total size fit into the sockets' buffers, even while the node reads nothing."""
 PROGRESS_CHECK_S: Final = 0.25
 
-_CLOSED: Final = "it closed the connection without an answer"
-_WANTS_TLS: Final = "it wants TLS: set security.protocol=SSL or SASL_SSL in the file of --command-config"
+_CLOSED: Final = "it closed the connection without a response"
+_WANTS_TLS: Final = "it requires TLS: set security.protocol=SSL or SASL_SSL in the file of --command-config"
 _OTHERS: Final = {
     b"HTTP": "it speaks HTTP: this is not a port for Kafka clients",
     b"\x15\x03\x01\x00": _WANTS_TLS,
@@ -136,7 +136,7 @@ class Connection:
             if str(error) != _CLOSED or self._is_authenticated:
                 raise
             protocol = "SASL_SSL" if isinstance(self._socket, ssl.SSLSocket) else "SASL_PLAINTEXT"
-            wants = f"wants a login (security.protocol={protocol})"
+            wants = f"requires a login (security.protocol={protocol})"
             raise ConnectionError(f"{_CLOSED}: it probably {wants}") from None
         self._is_authenticated = True
         return response
@@ -209,7 +209,7 @@ class Connection:
             self._socket = context.wrap_socket(self._socket, server_hostname=self.address.host)
             self.peer_certificate = self._socket.getpeercert(binary_form=True)
         except TimeoutError:
-            raise TimeoutError("it does not end the TLS handshake in time") from None
+            raise TimeoutError("the TLS handshake timed out") from None
         except ssl.SSLCertVerificationError as error:
             raise CertificateError(describe_handshake_error(error, is_server=False)) from None
         except ssl.SSLError as error:
@@ -255,7 +255,7 @@ class Connection:
         except ConnectionError as error:
             if str(error) != _CLOSED or isinstance(self._socket, ssl.SSLSocket):
                 raise
-            wants = "wants TLS (security.protocol=SSL or SASL_SSL)"
+            wants = "requires TLS (security.protocol=SSL or SASL_SSL)"
             raise ConnectionError(f"{_CLOSED}: it probably {wants}") from None
 
     def _negotiate_versions(self, deadline: Deadline) -> ApiVersionsResponse:

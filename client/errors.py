@@ -102,11 +102,14 @@ def with_remedy(error: ClientError) -> str:
     if isinstance(error, NodeTlsError):
         return f"{error}; TLS works with other nodes, so check this node's key store and trust store"
     if isinstance(error, WrongAddressError):
-        return f"{error}; if it runs, name an address there that works from here (`{command('doctor')}` finds it)"
+        return (
+            f"{error}; if it is running, advertise an address that is reachable from here (`{command('doctor')}` finds "
+            "it)"
+        )
     if isinstance(error, NoNodeError) and (advice := start_advice()):
         return f"{error}; {advice}"
     if isinstance(error, UnreachableError):
-        return f"{error}; `{command('doctor')}` looks for the cause"
+        return f"{error}; `{command('doctor')}` can help to find the cause"
     if isinstance(error, RefusedError) and error.missing_permission is not None:
         return f"{error}; {_LOG_IN}, or add the ACL: `barnabas acl allow User:NAME {error.missing_permission}`"
     remedy = _REMEDIES.get(error.code) if isinstance(error, RefusedError) else None

@@ -21,7 +21,7 @@ def write_record(client: Client, partition: TopicPartition, record: Record) -> i
     """Returns the record's offset once all in-sync replicas have it. Raises ClientError."""
     leader = leaders(client, [partition.topic], "write").get(partition)
     if leader is None:
-        raise UnreachableError(f"The partition {partition} is not there, or has no leader")
+        raise UnreachableError(f"The partition {partition} does not exist, or has no leader")
     data = ProduceRequest.PartitionProduceData(index=partition.partition, records=build_batch([record]))
     request = ProduceRequest(
         acks=-1,

@@ -235,7 +235,7 @@ class Producer:
         for leader, partitions in by_leader.items():
             try:
                 if leader is None:
-                    raise UnreachableError(f"{call.topic}-{partitions[0]} has no leader at this moment")
+                    raise UnreachableError(f"{call.topic}-{partitions[0]} currently has no leader")
                 for response in self._send_batches(client, call, leader, partitions):
                     failure = self._settle(call, response) or failure
             except UnreachableError as error:

@@ -226,7 +226,7 @@ class Reader:
             if leader >= 0:
                 self._brokers[each] = leader
             elif not error_code:
-                self._on_error(f"{each} has no leader at this moment")
+                self._on_error(f"{each} currently has no leader")
         return []
 
     def _resolve_offsets(self) -> None:
@@ -327,7 +327,7 @@ class Reader:
 
         def connect(broker: int) -> UnreachableError | None:
             if broker not in nodes:
-                return UnreachableError("it is not there at this moment")
+                return UnreachableError("it does not currently exist")
             try:
                 self._connections[broker] = _BrokerConnection(self._client.new_connection(nodes[broker].address))
             except UnreachableError as error:

@@ -55,7 +55,7 @@ def _delete_at_leader(
     client: Client, leader: int | None, before: Mapping[TopicPartition, int]
 ) -> Mapping[TopicPartition, int | ClientError]:
     if leader is None:
-        return {each: UnreachableError(f"{each} has no leader at this moment") for each in before}
+        return {each: UnreachableError(f"{each} currently has no leader") for each in before}
     topics: dict[str, DeleteRecordsRequest.DeleteRecordsTopic] = {}
     for (name, number), offset in before.items():
         topic = topics.setdefault(name, DeleteRecordsRequest.DeleteRecordsTopic(name=name))

@@ -108,7 +108,9 @@ def relation_warnings(config: NodeConfig) -> list[str]:
         )
     warnings += [*_for_no_listener(config), *authorizer.warnings(config)]
     if not config.log_cleaner_enable:
-        warnings.append("log.cleaner.enable is false: compacted topics, __consumer_offsets among them, only grow")
+        warnings.append(
+            "log.cleaner.enable is false: compacted topics, including __consumer_offsets, grow without limit"
+        )
     return warnings
 
 

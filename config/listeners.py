@@ -73,7 +73,7 @@ def parse_endpoints(key: str, entries: Iterable[str], protocols: Mapping[str, st
                 f"add {name}:PLAINTEXT to listener.security.protocol.map"
             )
         if any(name == endpoint.listener_name for endpoint in endpoints):
-            raise ConfigError(f"{key}: listener {name} appears twice; every listener needs a name of its own")
+            raise ConfigError(f"{key}: listener {name} appears twice; every listener needs a unique name")
         endpoints.append(Endpoint(name, protocols[name], host or None, port))
     return endpoints
 

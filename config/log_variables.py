@@ -65,7 +65,7 @@ def read_log_levels(environ: Mapping[str, str]) -> tuple[Setting | None, list[st
                 levels[logger] = _LEVELS[level.upper()]
                 sources[variable] = None
             else:
-                warnings.append(f"{variable}: {level} is ignored, because it is none of {', '.join(_LEVELS)}")
+                warnings.append(f"{variable}: {level} is ignored, because it is not one of {', '.join(_LEVELS)}")
     chosen = {subsystem: levels[logger] for logger, subsystem in SUBSYSTEM_OF_LOGGER.items() if logger in levels}
     value = ",".join(f"{subsystem}={level}" if subsystem else level for subsystem, level in chosen.items())
     return (Setting(value, f"{SOURCE} {' and '.join(sources)}") if value else None), warnings

@@ -143,7 +143,7 @@ class _Settings:
         self._of_file = read_properties(file)
         for entry in self._of_file:
             if entry.key in self.texts and entry.key in BROKER_KEYS:
-                self.warnings.append(f"{entry.key} is set more than once in {file}; line {entry.line} counts")
+                self.warnings.append(f"{entry.key} is set more than once in {file}; line {entry.line} is used")
             is_path = entry.key in (MIGRATED_METADATA, "barnabas.apply.file") and entry.value
             value = str(file.absolute().parent / entry.value) if is_path else entry.value
             self._set(entry.key, value, f"{file.name}:{entry.line}")

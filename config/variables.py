@@ -140,7 +140,7 @@ def read_environment(environ: Mapping[str, str]) -> EnvironmentSettings:
     if unknown:
         warnings.append(f"environment variables that match no key are ignored: {', '.join(unknown)}")
     if "-javaagent:" in environ.get(VARIABLE, ""):
-        warnings.append(f"the Java agent in {VARIABLE} is ignored: this node is no Java program")
+        warnings.append(f"the Java agent in {VARIABLE} is ignored: this node does not run on Java")
     return EnvironmentSettings(settings, _BITNAMI_DEFAULTS if is_bitnami else {}, warnings)
 
 

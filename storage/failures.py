@@ -74,8 +74,8 @@ def explain(error: OSError, where: str) -> str:
             )
         case errno.EIO:
             advice = (
-                f"the disk of {where} fails, see the kernel log (`dmesg`). If only a few sectors are unreadable, run "
-                "`barnabas fsck --repair` on the stopped node's log directories"
+                f"the disk of {where} is failing, see the kernel log (`dmesg`). If only a few sectors are unreadable, "
+                "run `barnabas fsck --repair` on the stopped node's log directories"
             )
         case _:
             return str(error)

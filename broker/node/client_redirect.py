@@ -46,8 +46,8 @@ class ClientRedirect:
             return
         if self._since_s is None:
             logger.warning(
-                "This broker gets no metadata, and others may have taken over its partitions. It closes its clients' "
-                "connections now and then, so that they find the new leaders."
+                "This broker receives no metadata, and others may have taken over its partitions. It closes its "
+                "clients' connections periodically, so that they find the new leaders."
             )
             self._since_s = now_s
         if now_s >= self._next_close_s:

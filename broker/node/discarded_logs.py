@@ -125,8 +125,8 @@ def set_logs_aside(
     files = environment.files
     for directory in directories.offline:
         raise StartupError(
-            f"{directory.path} is offline, and may have logs of the history that was given up. Repair it, or remove it "
-            "from log.dirs for good"
+            f"{directory.path} is offline, and may have logs of the discarded history. Repair it, or remove it "
+            "from log.dirs permanently"
         )
     log_dirs = list(directories.directories)
     discarded = select_discarded(choice, image, config.node_id, list_logs(files, log_dirs))

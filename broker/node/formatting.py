@@ -81,7 +81,7 @@ def format_directories(
     directories = sorted({*config.log_dirs, config.metadata_log_dir})
     unformatted = _unformatted_directories(directories, config.node_id, options, files)
     if not unformatted:
-        return ["All log directories are formatted already."]
+        return ["All log directories are already formatted."]
     version = MetadataVersion(levels[METADATA_VERSION])
     bootstrap = BootstrapMetadata.of_levels(levels, "the format command")
     membership = MembershipAt(levels[KRAFT_VERSION], voters)
@@ -163,8 +163,7 @@ def _unformatted_directories(
             raise FormatError(f"{directory} belongs to the node {properties.node_id}, not {node_id}.")
     if formatted and not options.ignore_formatted:
         raise FormatError(
-            f"{formatted[0]} is formatted already. With --ignore-formatted it is left as it is, and the others are "
-            "formatted."
+            f"{formatted[0]} is already formatted. Use --ignore-formatted to skip it and format the others."
         )
     return [directory for directory in directories if directory not in formatted]
 
@@ -244,11 +243,11 @@ def _feature_levels(config: NodeConfig, options: FormatOptions) -> dict[str, int
             levels[feature.name] = feature.default_level(release) if level is None else level
     if given:
         known = ", ".join(sorted({METADATA_VERSION, *FEATURES}))
-        raise FormatError(f"There is no feature {min(given)}; known are {known}.")
+        raise FormatError(f"There is no feature {min(given)}; the known features are {known}.")
     supported = supported_features()
     for name, level in levels.items():
         if level != 0 and (name not in supported or not supported[name].includes(level)):
-            raise FormatError(f"{name}={level}: this node serves {supported.get(name, 0)} only.")
+            raise FormatError(f"{name}={level}: this node supports {supported.get(name, 0)} only.")
         problem = dependency_problem(name, level, levels) if name in FEATURES else None
         if problem is not None:
             raise FormatError(problem)

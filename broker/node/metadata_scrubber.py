@@ -67,8 +67,8 @@ class MetadataScrubber:
                     f"If that node has no vote, one voter needs its {HISTORY_EXPORT}: see `keep-history --help`"
                 )
         return (
-            "This node has lost metadata, and waits for a controller that has it. If that is gone for good, accept the "
-            f"loss: delete {path}, and restart the node"
+            "This node has lost metadata, and waits for a controller that has it. If that is permanently gone, accept "
+            f"the loss: delete {path}, and restart the node"
         )
 
     async def scrub(self) -> bool:

@@ -430,8 +430,8 @@ class Node:
                 silence_s = min(clock.monotonic() - begun_s, self.quorum.raft.leader_silence_s)
                 if silence_s >= timeout_s:
                     raise RegistrationError(
-                        f"Broker {self._config.node_id} could not register: no controller that leads the quorum has "
-                        f"answered for {timeout_s:g} s (initial.broker.registration.timeout.ms)"
+                        f"Broker {self._config.node_id} could not register: no active controller has responded "
+                        f"for {timeout_s:g} s (initial.broker.registration.timeout.ms)"
                     )
                 await asyncio.wait((replayed,), timeout=timeout_s - silence_s)
             await replayed
@@ -625,9 +625,9 @@ class Node:
         # Tolerate silence for a broker session timeout, which outlasts an election. Otherwise each election would make
         # all nodes unready at once, and a load balancer would turn clients away from working brokers.
         if self.quorum.raft.leader_silence_s * 1000 > self._config.broker_session_timeout_ms:
-            return "the metadata quorum has no leader, or none that answers this node"
+            return "the metadata quorum has no leader, or this node cannot reach it"
         if not self.quorum.loader.is_replayed:
-            return "metadata that is committed has not been replayed yet"
+            return "committed metadata has not been replayed yet"
         return None
 
     def _waits_for(self) -> str | None:
@@ -729,7 +729,7 @@ class Node:
         )
         if self._is_started or not is_plain:  # otherwise the caller of `start` reports the failure
             reason = explain(fault, self._config.metadata_log_dir) if isinstance(fault, OSError) else fault
-            logger.critical("this node cannot go on: %s", reason, exc_info=None if is_plain else fault)
+            logger.critical("this node cannot continue: %s", reason, exc_info=None if is_plain else fault)
         self.failed.set()
         if not self._faulted.done():
             self._faulted.set_result(None)

@@ -160,7 +160,7 @@ class NodeListeners:
             return ""
         is_in_listeners = self._config.sources.get("listeners") not in (BUILT_IN, "--port")
         place = "set another one in listeners" if is_in_listeners else "choose another one with --port"
-        return f". Stop the program that has the port of {taken.listener_name}, perhaps another node, or {place}"
+        return f". Stop the program that is using the port of {taken.listener_name}, perhaps another node, or {place}"
 
     def _apply(self, server: Server) -> None:
         wanted = {endpoint.listener_name: endpoint for endpoint in self._config.listeners}

@@ -156,7 +156,8 @@ def _run_jobs(jobs: Sequence[LoadJob | CloseJob]) -> None:
 
 def _warn_of_file_limit(files: int) -> None:
     logger.warning(
-        "more partitions are in use than this process may keep files open for: %d take turns, which is slower. Let it "
-        "open more files: `ulimit -n` in a shell, LimitNOFILE= in a systemd unit, --ulimit nofile= for a container",
+        "more partitions are in use than this process may keep files open for: %d are reopened on demand, which is "
+        "slower. Let it open more files: `ulimit -n` in a shell, LimitNOFILE= in a systemd unit, --ulimit nofile= "
+        "for a container",
         files,
     )

@@ -27,4 +27,4 @@ def refuse_if_outdated(files: Files, log_dir: str) -> None:
     path = f"{log_dir}/{OUTDATED_VOTER}"
     if files.exists(path):
         reason = files.read_bytes(path).decode(errors="replace").strip()
-        raise StartupError(f"{reason}. If the other voters are gone for good, delete {path}")
+        raise StartupError(f"{reason}. If the other voters are permanently gone, delete {path}")

@@ -91,7 +91,7 @@ def _refuse_lost(files: Files, config: NodeConfig, name: str) -> None:
     has_begun = any(_done_with(files, directory) == name for directory in config.log_dirs)
     if has_begun and not files.exists(f"{config.metadata_log_dir}/{META_PROPERTIES}"):
         raise StartupError(
-            f"{config.metadata_log_dir} has lost the metadata log of this node, which has been at work since the "
+            f"{config.metadata_log_dir} has lost the metadata log of this node, which has run since the "
             f"migration. {_lost_disk_advice(config)}"
         )
 
@@ -175,8 +175,8 @@ def _check_identity(files: Files, directory: str, cluster_id: str, node_id: int)
         raise StartupError(f"{path} cannot be read: {error}") from None
     if found.version > 0:
         raise StartupError(
-            f"{directory} belongs to a node without ZooKeeper already: take barnabas.migrated.metadata out of the "
-            "property file if it is this one"
+            f"{directory} already belongs to a KRaft node: if that is this node, remove barnabas.migrated.metadata "
+            "from the property file"
         )
     if found.node_id not in (None, node_id):
         raise StartupError(f"{directory} belongs to broker {found.node_id}, and this is node {node_id}")

@@ -164,7 +164,7 @@ class Serde:
         try:
             json = schema.decode_json(payload, avro_json=self._avro_json)
         except ValueError as error:
-            raise SerializationError(f"it does not fit schema {schema_id}: {error}") from None
+            raise SerializationError(f"it does not match schema {schema_id}: {error}") from None
         message = schema.message_of(payload)
         return Decoded(json, schema_id, schema.schema_type, None if message == schema.name else message)
 

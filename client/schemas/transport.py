@@ -250,7 +250,7 @@ def _parse_response(status: int, data: bytes) -> Any:
     if isinstance(response, dict) and isinstance(response.get("error_code"), int):
         raise RegistryRefusedError(status, response["error_code"], str(response.get("message", f"error {status}")))
     if status in (http.client.UNAUTHORIZED, http.client.FORBIDDEN):
-        raise RegistryRefusedError(status, status, f"The Schema Registry refuses the login (status {status})")
+        raise RegistryRefusedError(status, status, f"The Schema Registry rejected the login (status {status})")
     raise OSError(f"it answers with status {status}, and not as a Schema Registry does")
 
 

@@ -134,9 +134,9 @@ class _Attempt:
             waiting = [f"{each}: waits for `barnabas apply` or a restart" for each in plan.changes]
         for each in plan.withheld:
             if str(each.risk).startswith(MAY_DELETE):
-                waiting.append(f"{each}: waits for a broker that cannot be asked, because it {each.risk}")
+                waiting.append(f"{each}: waits for an unreachable broker, because it {each.risk}")
             else:
-                withheld.append(f"{each}: not made, because it {each.risk}")
+                withheld.append(f"{each}: not applied, because it {each.risk}")
         warnings = plan.warnings + plan.skipped + plan.undeclared
         return ApplyReport(
             withheld=withheld, skipped=plan.skipped, warnings=warnings, problems=waiting, is_temporary=bool(waiting)

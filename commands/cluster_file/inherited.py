@@ -45,7 +45,7 @@ class InheritedSettings:
         if self._differing:
             yield f"the brokers differ in {some_of(sorted(self._differing))}: the value that keeps most is written"
         if self._stopped:
-            yield f"left out: any retention in the file of broker {some_of(sorted(self._stopped))}, which does not run"
+            yield f"left out: any retention in the file of broker {some_of(sorted(self._stopped))}, which is down"
 
 
 def _keeps_most(key: str, values: set[str]) -> str:

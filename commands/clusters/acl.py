@@ -38,9 +38,11 @@ def add(parser: argparse.ArgumentParser) -> None:
         new.add_argument("words", metavar="WORD", nargs="+", help=_WORDS)
         new.add_argument("--from", dest="host", metavar="ADDRESS", default="*", help="only from this host")
     listing = add_action(actions, "list", _run_list, "list ACLs")
-    listing.add_argument("words", metavar="WORD", nargs="*", help=f"only those about {_WORDS}")
+    listing.add_argument("words", metavar="WORD", nargs="*", help=f"only ACLs that match {_WORDS}")
     remove = add_action(actions, "remove", _run_remove, "remove ACLs", asks=True)
-    remove.add_argument("words", metavar="WORD", nargs="+", help=f"those about {_WORDS}; any part may be left out")
+    remove.add_argument(
+        "words", metavar="WORD", nargs="+", help=f"the ACLs that match {_WORDS}; any part may be left out"
+    )
     remove.add_argument("--only-deny", action="store_true", help="keep the ACLs that allow something")
 
 

@@ -35,7 +35,7 @@ def add_apply(parser: argparse.ArgumentParser) -> None:
 
 
 def add_export(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--no-schemas", action="store_true", help="do not ask a schema registry")
+    parser.add_argument("--no-schemas", action="store_true", help="do not contact a schema registry")
     add_cluster(parser)
     add_registry(parser)
     parser.set_defaults(run=_run_export, parser=parser)
@@ -66,10 +66,10 @@ def _run_apply(options: argparse.Namespace) -> int:
         if plan.problems:
             raise ClientError("Nothing was changed.")
         if not plan.changes and plan.skipped:
-            note("The cluster has the rest of the file.", form)
+            note("The rest of the file is applied.", form)
         elif not plan.changes:
             note(
-                "The cluster has all that the file declares, and more."
+                "The cluster has everything in the file, and more."
                 if plan.undeclared
                 else "The cluster matches the file.",
                 form,

@@ -75,7 +75,9 @@ _OF_VERIFICATION: Final = (
 
 def add(parser: argparse.ArgumentParser) -> None:
     actions = add_actions(parser)
-    status = add_action(actions, "status", _status, "show the state and age of a backup; exit with 1 if it is not good")
+    status = add_action(
+        actions, "status", _status, "show the state and age of a backup; exit with 1 if it is unhealthy"
+    )
     status.add_argument("url", nargs="?", metavar="URL", help=f"{_URL}; without it, the running cluster is asked")
     listing = add_action(actions, "list", _list, "list the points that can be restored, the newest last")
     listing.add_argument("url", metavar="URL", help=_URL)
@@ -176,7 +178,7 @@ def _status_of_cluster(options: argparse.Namespace) -> int:
         found = describe_broker_configs(client, client.view().nodes)
     status = backup_status([{each.name: each.value or "" for each in entries} for entries in found.values()])
     if status is None:
-        raise ClientError("This cluster makes no backup: set barnabas.backup.url on its brokers")
+        raise ClientError("This cluster has no backup configured: set barnabas.backup.url on its brokers")
     row = {
         "state": status.state,
         "reason": status.reason or None,

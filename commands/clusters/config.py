@@ -22,10 +22,10 @@ from protocol.internal_topics import INTERNAL_TOPICS
 
 KINDS: Final = {
     "topic": ("TOPIC", "a topic, or a pattern such as 'order*'"),
-    "broker": ("ID", "the id of a broker; '*' for each"),
+    "broker": ("ID", "a broker id, or '*' for all brokers"),
     "cluster": ("", ""),
     "group": ("GROUP", "a group"),
-    "client-metrics": ("NAME", "a subscription to metrics of clients"),
+    "client-metrics": ("NAME", "a client metrics subscription"),
 }
 """The kinds of resources, with the metavar and help of their names. `cluster` is the default of all brokers."""
 
@@ -44,13 +44,15 @@ def add(parser: argparse.ArgumentParser) -> None:
                 add_names(each, kind, help_text, name="name", metavar=metavar)
             if verb == "get":
                 each.add_argument("keys", metavar="KEY", nargs="*", help="a setting (default: all changed ones)")
-                each.add_argument("-a", "--all", action="store_true", help="also settings that have their defaults")
+                each.add_argument(
+                    "-a", "--all", action="store_true", help="include settings that have their default values"
+                )
             elif verb == "set":
                 each.add_argument("settings", metavar="KEY=VALUE", nargs="+", type=key_value, help="the new value")
             else:
                 each.add_argument("keys", metavar="KEY", nargs="+", help="which")
             if verb != "get":
-                each.add_argument("--any-key", action="store_true", help="also a key that Apache Kafka does not have")
+                each.add_argument("--any-key", action="store_true", help="allow a key that Apache Kafka does not have")
 
 
 def _run_get(options: argparse.Namespace) -> int:

@@ -131,7 +131,7 @@ def _set(options: argparse.Namespace) -> int:
     name = _name(options)
     changes = _given_properties(options)
     if not changes and not options.unset:
-        options.parser.error("name a change, such as KEY=VALUE or -b HOST:PORT")
+        options.parser.error("specify a change, such as KEY=VALUE or -b HOST:PORT")
     properties = _read(name)
     for key in options.unset:
         if properties.pop(key, None) is None:

@@ -98,7 +98,7 @@ def add(parser: argparse.ArgumentParser) -> None:
     add_names(level, "subject", f"{_NAMES}; without one, the registry's default", count="*")
     change = level.add_mutually_exclusive_group()
     change.add_argument("--set", type=_parse_level, choices=LEVELS, metavar="LEVEL", help=", ".join(LEVELS))
-    change.add_argument("--unset", action="store_true", help="go back to the default")
+    change.add_argument("--unset", action="store_true", help="reset to the default")
 
     copy = _action(actions, "copy", _run_copy, "copy all schemas from another registry, with their ids and versions")
     copy.add_argument("--from", dest="source", metavar="URL", required=True, help="the registry to read")
@@ -281,7 +281,7 @@ def _run_delete(options: argparse.Namespace) -> int:
                 lambda name: version_of(registry, name, options.version, deleted=options.permanent), names
             )
         versions = f"version {options.version}" if options.version else "all versions"
-        loss = " for good, so that records with such a schema may become unreadable" if options.permanent else ""
+        loss = " permanently, so that records with such a schema may become unreadable" if options.permanent else ""
         confirm(f"Delete {versions} of {describe_names(names, 'subject')}{loss}?", options.yes)
         for name in names:
             try:

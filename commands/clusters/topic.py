@@ -61,7 +61,7 @@ def add(parser: argparse.ArgumentParser) -> None:
     add_settings(create)
     create.add_argument("--if-not-exists", action="store_true", help="succeed if the topic exists")
 
-    alter = add_action(actions, "alter", _run_alter, "change settings of topics, or give them more partitions")
+    alter = add_action(actions, "alter", _run_alter, "change the settings of topics, or add partitions")
     add_names(alter, "topic", _NAMES, count="+")
     add_settings(alter)
     alter.add_argument("--unset", metavar="KEY", action="append", default=[], help="reset to the default")

@@ -66,8 +66,8 @@ def add(parser: argparse.ArgumentParser) -> None:
         type=parse_duration,
         default=IDLE,
         metavar="TIME",
-        help=f"only transactions that have written nothing for this long ({IDLE}): it must be more than a "
-        "transaction may last",
+        help=f"only transactions that have written nothing for this long ({IDLE}): it must exceed the "
+        "maximum transaction timeout",
     )
 
     abort = add_action(actions, "abort", _run_abort, "abort a transaction", asks=True)
@@ -176,7 +176,7 @@ def _abort_hanging(client: Client, options: argparse.Namespace) -> int:
     now_ms = round(time.time() * 1000)
     found = [each for each in find_hanging(client, {partitions[0].topic}, now_ms) if each.partition in partitions]
     if not found:
-        raise ClientError(f"No transaction hangs in {options.hanging}")
+        raise ClientError(f"There is no hanging transaction in {options.hanging}")
     show(map(_hanging_row, found), _HANGING_COLUMNS, output_format(options))
     confirm(
         "Abort the hanging transaction? Consumers with isolation.level=read_committed will not get its records.",

@@ -49,7 +49,7 @@ def keep_history(
             confirm(f"Keep the history of node {side[0]}?", is_agreed)
             apply_plan(files, facts, plan, SystemRandom().uuid, SystemClock().wall_ms())
     except BlockingIOError as error:
-        return unusable(_COMMAND, f"{error.filename} is taken by a running node: stop all nodes first")
+        return unusable(_COMMAND, f"{error.filename} is in use by a running node: stop all nodes first")
     except (HistoryError, NotConfirmedError, DirectoryError, DecodeError, StorageError, UnsafeLinkError) as error:
         return unusable(_COMMAND, error)
     except OSError as error:

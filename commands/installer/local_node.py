@@ -75,7 +75,7 @@ class LocalNode:
             allowances = Allowances(single_replica=bool(pause), min_isr_equals_replicas=bool(pause))
             obstacles = [f"at present: {each}" for each in describe_obstacles(cluster.obstacles(allowances))]
             wait = partial(self._await_can_stop, allowances, timeout_s)
-            plan.add(f"Wait until the cluster can do without node {node_id}", wait, obstacles)
+            plan.add(f"Wait until node {node_id} can stop safely", wait, obstacles)
         return pause
 
     def _await_can_stop(self, allowances: Allowances, timeout_s: float) -> None:
@@ -109,7 +109,10 @@ class LocalNode:
             setup.wait_until_responding(str(setup.node.broker_address))
         elif missing := setup.wait_unless_quorum_is_down():
             # The same fault may have stopped all nodes, and the user repairs one after the other.
-            warn(f"the node runs, and serves once most controllers do. These do not respond: {', '.join(missing)}")
+            warn(
+                "the node is running, and will serve clients once a majority of the controllers is up. These do not "
+                f"respond: {', '.join(missing)}"
+            )
             return
         with setup.connect() as client:
             setup.wait_for_replicas(client)

@@ -89,7 +89,7 @@ class Releases:
     def store(self, release: str, unpacked: Path) -> None:
         """This process runs from `unpacked`, so the files get a second name instead of moving."""
         if found := find_node_folders(self.folder / release):
-            raise SetupError(f"{found[0]} has a node's files, and lies in a damaged release: move it away first")
+            raise SetupError(f"{found[0]} has a node's files, and is inside a damaged release: move it away first")
         temporary = self._clear_temporary()
         shutil.copytree(unpacked, temporary, symlinks=True, copy_function=os.link)
         self._publish(temporary, release)

@@ -100,7 +100,9 @@ def check_nothing_else_is_deleted(paths: Iterable[Path], kept: Mapping[str, str]
         inside = [each for each in places if each.is_relative_to(folder.resolve())]
         inside += find_node_folders(folder)
         if inside:
-            raise SetupError(f"{inside[0]} has a node's files, and lies in the program's {folder}: move it away first")
+            raise SetupError(
+                f"{inside[0]} has a node's files, and is inside the program's {folder}: move it away first"
+            )
 
 
 def remove_program(releases: Releases, paths: Sequence[Path]) -> None:

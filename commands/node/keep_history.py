@@ -41,7 +41,9 @@ def add(commands: Commands) -> None:
 def _parse_nodes(text: str) -> list[int]:
     parts = [each.strip() for each in text.split(",")]
     if not all(each.isdecimal() for each in parts):
-        raise argparse.ArgumentTypeError(f"{text!r} is not a node's id, or several with commas, such as 3 or 1,2")
+        raise argparse.ArgumentTypeError(
+            f"{text!r} is not a node id or a comma-separated list of them, such as 3 or 1,2"
+        )
     return [int(each) for each in parts]
 
 

@@ -60,7 +60,7 @@ def add(commands: Commands) -> None:
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--force", action="store_true", help="take over the backup although it has no clean stop")
     mode.add_argument("--fork", metavar="URL", help="make an independent copy, whose own backup goes to this URL")
-    mode.add_argument("--read-only", action="store_true", help="make a copy that refuses records")
+    mode.add_argument("--read-only", action="store_true", help="make a copy that rejects writes")
     parser.add_argument(
         "--topics",
         action="extend",
@@ -150,7 +150,7 @@ def _patterns(text: str) -> list[str]:
 def _node_ids(text: str) -> list[int]:
     words = [word.strip() for word in text.split(",")]
     if not all(word.isascii() and word.isdecimal() and int(word) < 2**31 for word in words):
-        raise argparse.ArgumentTypeError("must be node ids with commas between them, such as 1,2,3")
+        raise argparse.ArgumentTypeError("must be a comma-separated list of node ids, such as 1,2,3")
     return [int(word) for word in words]
 
 
@@ -185,7 +185,7 @@ def run(options: argparse.Namespace) -> int:
     try:
         location, fork = parse_url(options.url), None if options.fork is None else parse_url(options.fork)
         if fork is not None and _overlap(location, fork):
-            raise InvalidLocationError(f"the fork needs a place of its own, outside of {location}")
+            raise InvalidLocationError(f"the fork needs its own backup location, outside of {location}")
     except InvalidLocationError as error:
         return unusable("the URL cannot be used", error)
     try:

@@ -176,7 +176,7 @@ class BoundedReadLoop(ReadLoop):
             self._done.add(where)
             return False
         if code == self._library.KafkaError.UNKNOWN_TOPIC_OR_PART and not self._has_group:
-            warn(f"{where} is not there any more")
+            warn(f"{where} no longer exists")
             self.is_partial = True
             self._leave(where)
             if self._assigned is not None:

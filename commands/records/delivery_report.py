@@ -51,4 +51,6 @@ class DeliveryReport:
 def _cause(error: Any, message: Any) -> str:
     cause = with_remedy(why_not_written(error, message))
     # librdkafka hides the errors of the broker that it retried.
-    return f"{cause}; `{command('doctor')}` looks for the cause" if error.code() == error._MSG_TIMED_OUT else cause
+    return (
+        f"{cause}; `{command('doctor')}` can help to find the cause" if error.code() == error._MSG_TIMED_OUT else cause
+    )

@@ -30,9 +30,9 @@ def add_input(parser: argparse.ArgumentParser) -> None:
     group = parser.add_argument_group("CSV and JSON files")
     group.add_argument("--key-column", metavar="NAME", help="the column, or the field of jsonl, that is the key")
     group.add_argument(
-        "--charset", type=_charset, metavar="NAME", help="such as windows-1252; UTF-8 and UTF-16 are found"
+        "--charset", type=_charset, metavar="NAME", help="such as windows-1252; UTF-8 and UTF-16 are detected"
     )
-    group.add_argument("--delimiter", type=_delimiter, metavar="CHAR", help="comma, semicolon, tab and | are found")
+    group.add_argument("--delimiter", type=_delimiter, metavar="CHAR", help="comma, semicolon, tab and | are detected")
     group.add_argument("--columns", type=_names, metavar="NAME,...", help="the columns of a file without a header row")
     group.add_argument("--ignore-column", action="append", metavar="NAME", help="leave it out of values (repeatable)")
     group.add_argument(
@@ -48,7 +48,9 @@ def add_input(parser: argparse.ArgumentParser) -> None:
         "--keep-crlf", action="store_const", const=True, help="keep CRLF inside the cells of a Windows file"
     )
     group.add_argument("--skip-lines", type=_count, metavar="N", help="skip this many lines, such as a title")
-    group.add_argument("--decimal-mark", choices=(".", ","), metavar="MARK", help=". or , if numbers leave it open")
+    group.add_argument(
+        "--decimal-mark", choices=(".", ","), metavar="MARK", help=". or , if it cannot be detected from the numbers"
+    )
     group.add_argument("--date-order", choices=("dmy", "mdy"), help="for dates such as 01/02/2026")
     group.add_argument(
         "--time-zone", type=_zone, metavar="ZONE", help="for times without one, such as UTC or Asia/Tokyo"

@@ -126,7 +126,7 @@ def _number(form: str) -> Callable[[int], bytes]:
 
     def print_number(number: int) -> bytes:
         if number >= end - 1:  # the largest stands for -1, the size of null
-            raise ClientError(f"{number} is too much for {form}")
+            raise ClientError(f"{number} is too large for {form}")
         return (number % end).to_bytes(size, order)
 
     return print_number

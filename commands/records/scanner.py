@@ -70,7 +70,7 @@ class _Input:
         if data.endswith(end):
             return data.removesuffix(end)
         if len(data) == RECORD_BYTES_MAX:
-            raise ClientError(f"{_format_text(end)} does not come in {RECORD_BYTES_MAX} bytes")
+            raise ClientError(f"{_format_text(end)} was not found within {RECORD_BYTES_MAX} bytes")
         if is_last and data:
             return data
         raise TruncatedInputError(f"has no {_format_text(end)}")

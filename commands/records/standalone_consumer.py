@@ -117,8 +117,7 @@ class StandaloneConsumer:
             return
         if fetched.error_code == ErrorCode.OFFSET_OUT_OF_RANGE and self._reset is not None:
             warn(
-                f"{partition} has no offset {fetched.start} any more: it continues at the place that "
-                "auto.offset.reset names"
+                f"{partition} has no offset {fetched.start} any more: reading continues according to auto.offset.reset"
             )
             self._reader.add({partition: self._reset})
         elif fetched.is_truncated:

@@ -111,7 +111,7 @@ class Writer:
                     self._producer.purge()
                 elif is_stopping and slices == EXPLAIN_AFTER_WAITS:
                     records = pluralize(self._pending, "record")
-                    print(f"Waiting until {records} can be written. Ctrl-C gives up.", file=sys.stderr)
+                    print(f"Waiting until {records} can be written. Ctrl-C cancels.", file=sys.stderr)
 
     def _give_up(self, number: int, _: object) -> None:
         self.stopped_by = number

@@ -30,8 +30,7 @@ def read_schema(file: str, schema_type: str | None = None) -> Definition:
     language = schema_type or language_of(text) or of_name
     if language is None:
         raise ClientError(
-            f"{file}: its language is not clear from its text; give --type, or a name that ends in "
-            f"{', '.join(_ENDINGS)}"
+            f"{file}: cannot detect the schema type; give --type, or a name that ends in {', '.join(_ENDINGS)}"
         )
     return Definition(text, language)
 

@@ -14,7 +14,7 @@ def add_type(parser: argparse._ActionsContainer) -> None:
         "--type",
         type=lambda text: text.upper().replace("JSONSCHEMA", "JSON"),
         choices=("AVRO", "JSON", "PROTOBUF"),
-        help="the language of a schema's file, if its text and name leave that open",
+        help="schema type, if it cannot be detected from the file",
     )
 
 

@@ -95,7 +95,7 @@ class SettingsPlanner:
             self.plan_new_member(reported)
         except SetupError as error:
             self._apply(rules.build_new_file(self._generated, rules.select_common(self._adapt(reported))))
-            warn(f"this node does without the settings that only some nodes have, because {error}")
+            warn(f"this node is set up without the settings that only some nodes have, because {error}")
 
     def _keep_file(self, reported: Mapping[int, ClusterSettings]) -> None:
         own = select_cluster_settings(self._apply(self._present))

@@ -44,7 +44,7 @@ def _set_up_client(installation: Installation, client: Client, options: argparse
     folder = Path(os.path.abspath(options.output or name))
     cluster = read_membership(client)
     if not cluster.serving:
-        raise SetupError("no node serves clients at this moment: `barnabas doctor` says why")
+        raise SetupError("no node is currently serving clients: `barnabas doctor` says why")
     access = describe_access(cluster, str(client.retry(client.view).cluster_id), read_client_ca(installation))
     exists = _check_name(installation, client, name)
     saved = read_password(folder, access, name)
@@ -112,7 +112,7 @@ def _plan_acls(
         # The name may belong to a user with a certificate or OAuth, which is visible only in its ACLs. The right to
         # register schemas is no sign of that: a deleted client leaves it behind.
         if inherited - {client_acls.WRITE_SCHEMAS}:
-            plan.question = f"User:{name} has ACLs already, which the plan lists. Should the new client keep them?"
+            plan.question = f"User:{name} already has ACLs, which the plan lists. Should the new client keep them?"
     if details:
         plan.add(f"Set the ACLs of {name}", lambda: _change_acls(client, name, present, rules), details)
     return rules

@@ -73,7 +73,7 @@ class ReplicaGrowth:
         check_space(moves, self._read_directories())
         details = [f"topics: {some_of(sorted({each.topic for each in moves}))}"] if moves else []
         if held_up := find_held_up(moves, minimums):
-            details.append(f"{MIN_ISR} is lowered during the copy, so that writes go on: {some_of(sorted(held_up))}")
+            details.append(f"{MIN_ISR} is lowered during the copy, so that writes continue: {some_of(sorted(held_up))}")
         if moves:
             check_same_retention(self._cluster)
             size = size_text(sum(each.copied_bytes for each in moves.values()))

@@ -99,7 +99,7 @@ def check_ports_free(node: NodeSpec, uses: Sequence[str] = Ports._fields) -> Non
         except OSError as error:
             raise SetupError(
                 f"port {port}, for the {use}, cannot be used: {os.strerror(error.errno or 0)}. Stop the program that "
-                f"has it, or give a new node the {len(node.ports)} ports from N on with --port N"
+                f"is using it, or give a new node the {len(node.ports)} ports from N on with --port N"
             ) from None
 
 

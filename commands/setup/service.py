@@ -52,7 +52,10 @@ def run(options: argparse.Namespace) -> None:
         setup.plan_watcher()
         plan.after_failure = services.watcher.start
     if plan.execute(is_dry_run=options.dry_run) and missing:
-        say(f"The node runs, and serves once most controllers do. These do not respond: {', '.join(missing)}.")
+        say(
+            "The node is running, and will serve clients once a majority of the controllers is up. These do not "
+            f"respond: {', '.join(missing)}."
+        )
         if choice is not None and choice.awaited_id is not None:
             say(f"It continues with the history of node {choice.awaited_id}, so it also waits for that node.")
 

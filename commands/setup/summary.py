@@ -66,7 +66,7 @@ def _describe_watcher(installation: Installation, node: NodeSpec) -> list[str]:
             f"Alerts    Check that the receivers in {installation.watch_variables} got the watcher's first message."
         ]
     command = installation.format_command("init", node.host)
-    return [f"Alerts    Nobody is told of problems. Add --webhook, --notify or --ping to: {command}"]
+    return [f"Alerts    No receiver is configured. Add --webhook, --notify or --ping to: {command}"]
 
 
 def _describe_commands(installation: Installation) -> list[str]:

@@ -93,6 +93,6 @@ def wait_for_login(addresses: Iterable[Address], ca: str, user: str, password: s
 
     def find_obstacle() -> str | None:
         pending[:] = [each for each in pending if not can_log_in(each, ca, user, password)]
-        return f"{pending[0]} refuses the password of {user}" if pending else None
+        return f"{pending[0]} rejects the password of {user}" if pending else None
 
     wait_until_clear(find_obstacle)

@@ -37,7 +37,7 @@ class PasswordAuthenticator:
 
     def user_context(self, credentials: Credentials) -> UserContext:
         if not isinstance(credentials, Password) or not compare_digest(_digest(credentials.password), self._digest):
-            raise LoginRefusedError("This is not the password of the console")
+            raise LoginRefusedError("Wrong password")
         return self._user_context
 
 
@@ -56,7 +56,7 @@ class SaslAuthenticator:
         found = ["user", "password"] if any(each in offered for each in WITH_PASSWORD) else []
         if not found and BEARER not in offered:
             raise LoginRefusedError(
-                f"The cluster takes neither passwords nor tokens, only {', '.join(offered) or 'no SASL mechanism'}: "
+                f"The cluster accepts neither passwords nor tokens, only {', '.join(offered) or 'no SASL mechanism'}: "
                 "give the console its own login with `barnabas console --command-config FILE`"
             )
         return [*found, "bearer"] if BEARER in offered else found

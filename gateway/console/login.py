@@ -83,7 +83,7 @@ class LoginMiddleware:
         credentials = Token(bearer) if bearer else Password(user, filled["password"])
         source = f"{request.client.host if request.client else ''} {user}"
         if not self._attempts.allow(source):
-            return await self._form(request, filled, 429, "Too many logins have failed: try again in a minute")
+            return await self._form(request, filled, 429, "Too many failed logins: try again in a minute")
         try:
             await run_in_threadpool(self._authenticator.user_context, credentials)
         except LoginRefusedError as error:

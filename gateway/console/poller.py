@@ -61,7 +61,7 @@ class ClusterPoller:
                 self._is_polling, self._cluster, self._failure = True, None, None
                 threading.Thread(target=self._run, name="cluster-poller", daemon=True).start()
             if not self._changed.wait_for(lambda: self._cluster or self._failure, FIRST_POLL_S):
-                raise UnreachableError(f"The cluster has not answered for {FIRST_POLL_S:g} s")
+                raise UnreachableError(f"The cluster has not responded for {FIRST_POLL_S:g} s")
             if self._failure is not None:
                 raise self._failure
             assert self._cluster is not None

@@ -46,7 +46,9 @@ class RequestContext(ExitStack):
     def serde(self) -> Serde:
         """Raises ClientError without a registry."""
         if self.user_context.serde is None:
-            raise UnknownNameError("This console knows no Schema Registry: start it with `--schema-registry URL`")
+            raise UnknownNameError(
+                "No Schema Registry is configured for this console: start it with `--schema-registry URL`"
+            )
         return self.user_context.serde
 
     @cached_property

@@ -12,7 +12,7 @@ from common.quantities import parse_duration, parse_size
 def add(parser: argparse.ArgumentParser) -> None:
     actions = add_actions(parser)
     add_action(actions, "info", _run, "show the nodes, the quorum and the feature levels")
-    add_action(actions, "health", _run, "show in a line whether the cluster is healthy (exit code 1 if not)")
+    add_action(actions, "health", _run, "show in one line whether the cluster is healthy (exit code 1 if not)")
 
     directories = add_action(actions, "dirs", _run, "show how full the log directories are")
     directories.add_argument("brokers", metavar="BROKER", type=int, nargs="*", help="the brokers (default: all)")
@@ -21,7 +21,7 @@ def add(parser: argparse.ArgumentParser) -> None:
         actions,
         "scrub",
         _run,
-        "read all segments now, repair damage and compare replicas (exit code 1 if a problem stays)",
+        "read all segments now, repair damage and compare replicas (exit code 1 if a problem remains)",
     )
     scrub.add_argument("brokers", metavar="BROKER", type=int, nargs="*", help="the brokers (default: all)")
     scrub.add_argument(
@@ -72,9 +72,7 @@ def _add_differences(actions: Actions) -> None:
         "-n", "--num", type=int, default=1, metavar="N", help="how many records of each side to print (default: 1)"
     )
     keep.add_argument("--dry-run", action="store_true", help="only check, and show the replicas that would be copied")
-    keep.add_argument(
-        "--discard", action="store_true", help="where a disk has no room to set records aside, delete them instead"
-    )
+    keep.add_argument("--discard", action="store_true", help="delete records if a disk has no space to set them aside")
 
 
 def _add_can_stop(actions: Actions) -> None:
@@ -118,8 +116,8 @@ def _add_reassign(actions: Actions) -> None:
     )
     mode = reassign.add_mutually_exclusive_group()
     mode.add_argument("--dry-run", action="store_true", help="only show the replicas that would move")
-    mode.add_argument("--no-wait", action="store_true", help="do not wait for the end of the move")
-    mode.add_argument("--wait", action="store_true", help="wait for the end of the move, and remove its throttle")
+    mode.add_argument("--no-wait", action="store_true", help="do not wait for the move to finish")
+    mode.add_argument("--wait", action="store_true", help="wait for the move to finish, and remove its throttle")
     mode.add_argument("--cancel", action="store_true", help="cancel the move, and remove its throttle")
 
 
@@ -128,7 +126,7 @@ def _add_controllers(actions: Actions) -> None:
         actions,
         "add-controller",
         _run,
-        "make a voter of a new controller, or of one that has lost its disk",
+        "add a new controller, or one that has lost its disk, to the voters",
         asks=True,
     )
     add.add_argument(

@@ -26,9 +26,9 @@ def run(options: argparse.Namespace) -> int:
         is_seated = own is not None and votes.voters.get(own.id) == own.seat
         is_meant = options.controller is not None or not votes.back
         if own is not None and is_seated and is_meant:
-            print(f"Controller {own.id} has its vote already.", file=sys.stderr)
+            print(f"Controller {own.id} is already a voter.", file=sys.stderr)
             if votes.silent:
-                warn(f"controller {some_of(sorted(votes.silent))} does not run")
+                warn(f"controller {some_of(sorted(votes.silent))} is down")
             return OK
         if own is None and options.controller not in (None, *votes.voters) and is_generated(client):
             hosts = {} if client.of_controllers else ask_hosts(client)
@@ -72,13 +72,13 @@ def found(votes: VoterStatus, wanted: int | None) -> Controller:
         raise ClientError(f"Controllers {some_of(each.id for each in back)} have lost their disks: name one of them")
     if wanted is not None and wanted not in votes.voters:
         raise ClientError(
-            f"Controller {wanted} has no vote, so the cluster does not know its address: run this on its host, with "
+            f"Controller {wanted} is not a voter, so the cluster does not know its address: run this on its host, with "
             "its own file as --command-config. Its process.roles must include controller"
         )
     away = sorted(votes.silent if wanted is None else votes.silent & {wanted})
     if away:
         raise ClientError(
-            f"Controller {some_of(away)} does not run. If its disk is lost, format the new one (`barnabas format -t "
+            f"Controller {some_of(away)} is down. If its disk is lost, format the new one (`barnabas format -t "
             "CLUSTER_ID -c FILE --no-initial-controllers`), start it, and run this again"
         )
     raise ClientError("No controller has lost its vote with its disk")

@@ -68,13 +68,13 @@ def add_balance_actions(actions: Actions, run: Run) -> None:
             type=_share,
             default="90",
             metavar="PERCENT",
-            help="fill no disk beyond this (default: 90)",
+            help="do not fill any disk beyond this percentage (default: 90)",
         )
 
 
 def parse_ids(text: str) -> list[int]:
     if not all(part.strip().isdecimal() for part in text.split(",")):
-        raise argparse.ArgumentTypeError(f"{text!r} must be ids of brokers, such as 1,2,3")
+        raise argparse.ArgumentTypeError(f"{text!r} must be a comma-separated list of broker ids, such as 1,2,3")
     return sorted({int(part) for part in text.split(",")})
 
 

@@ -236,13 +236,13 @@ class _Decommission:
                 text += " It still has the metadata log: move __cluster_metadata-0 while the broker is stopped."
         elif node in votes.rejoining:
             text = (
-                f"Node {node} has no replicas. It would take its vote back (controller.quorum.auto.join.enable), so "
+                f"Node {node} has no replicas. It would rejoin the quorum (controller.quorum.auto.join.enable), so "
                 "restart it without that setting, or "
                 f"stop it once `{command('cluster', 'can-stop', str(node))}` agrees, and then run "
                 f"`{command('cluster', 'decommission', str(node))}` again."
             )
         elif node in votes.kept:
-            text = f"Node {node} has no replicas, but still votes. Restart it with process.roles=controller."
+            text = f"Node {node} has no replicas, but is still a voter. Restart it with process.roles=controller."
             text += f" Then run `{unregister[0]}`." if unregister else ""
         elif companions:
             text = (

@@ -93,7 +93,7 @@ def _read_side(client: Client, name: TopicPartition, offset: int, side: Sequence
             records = records or read_replica(client, broker, name, offset, count)
     records = records or read_replica(client, last, name, offset, count)
     if not records:
-        raise ClientError(f"offset {offset} is not readable there at the moment")
+        raise ClientError(f"offset {offset} cannot currently be read there")
     return (_build_row(name, side, batch, record) for batch, record in records)
 
 

@@ -64,7 +64,7 @@ def _leaderless(client: Client, options: argparse.Namespace) -> dict[TopicPartit
     }
     if found:
         which = describe_names([str(each) for each in found], "partition")
-        confirm(f"Let replicas lead {which} that may lack records? Records that they lack are lost.", options.yes)
+        confirm(f"Elect out-of-sync replicas as leaders of {which}? Records that they lack are lost.", options.yes)
     return found
 
 

@@ -135,7 +135,7 @@ class _Planner:
         if any(each.topic_id != uuid_to_string(topic_id) for each in reports):
             raise CannotKeepError("the difference is of a deleted topic with this name, and ends by itself")
         if name in self._moving:
-            raise CannotKeepError("it is being reassigned: wait for the end of that, or cancel it")
+            raise CannotKeepError("it is being reassigned: wait for that to finish, or cancel it")
         plan = plan_keep(reports, partition, self._chosen, self._reported.responding)
         if older := [each for each in (plan.source, *plan.copied) if each in self._reported.older]:
             raise CannotKeepError(f"upgrade {describe_brokers(older)} first (Apache Kafka or an older release)")

@@ -63,8 +63,8 @@ def wait(client: Client, moves: Moves, *, skips_blocked: bool = False) -> None:
                 stalled_since_s = time.monotonic()
             elif time.monotonic() - stalled_since_s >= FULL_DISK_S:
                 raise MoveError(
-                    f"The disk of broker {some_of(sorted(full))} is full, so the moves to it cannot end. They continue "
-                    f"once it has space. To undo them, run `{command('cluster', 'reassign', '--cancel')}`"
+                    f"The disk of broker {some_of(sorted(full))} is full, so the moves to it cannot finish. They "
+                    f"continue once it has space. To undo them, run `{command('cluster', 'reassign', '--cancel')}`"
                 )
             reported_down, reported_full, last_left = down, full, left
             if time.monotonic() - reported_s >= REPORT_S:

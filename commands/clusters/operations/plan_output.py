@@ -71,7 +71,7 @@ def show_plan(client: Client, layout: Layout, moves: Moves, options: argparse.Na
 
     topics = {name.topic for name, move in moves.items() if move.added}
     if not options.no_throttle and (own := retry(client, lambda: throttle.topics_with_own_lists(client, topics))):
-        say(f"WARN The throttled replicas of {some_of(sorted(own))} are set already. Only those are throttled there.")
+        say(f"WARN The throttled replicas of {some_of(sorted(own))} are already set. Only those are throttled there.")
 
 
 def describe_moves(moves: Moves, options: argparse.Namespace) -> str:

@@ -50,7 +50,7 @@ def run(options: argparse.Namespace) -> int:
     if begins and (options.wait or options.cancel):
         usage_error(options, "--wait and --cancel are for a move that has begun: leave out --brokers and --replicas")
     if not begins and (options.dry_run or options.no_wait or options.throttle is not None):
-        usage_error(options, "choose the replicas' place or number: --brokers ID,..., or --replicas N")
+        usage_error(options, "specify the brokers or the number of replicas: --brokers ID,..., or --replicas N")
     if options.replicas is not None and options.replicas < 1:
         usage_error(options, f"--replicas {options.replicas}: it must be at least 1")
     with client_of(options) as client:
@@ -152,7 +152,7 @@ def _start_moves(client: Client, moves: Moves, rate: int | None, attempts: Attem
 
 def _print_resume_hint(before: str = "") -> None:
     resume = command("cluster", "reassign", "--wait")
-    text = f"The cluster goes on moving. `{resume}` waits for the end, and removes the throttle."
+    text = f"The move continues in the background. `{resume}` waits for it to finish, and removes the throttle."
     print(f"{before}{text}", file=sys.stderr)
 
 
@@ -170,7 +170,7 @@ def _plan_moves(client: Client, topics: Collection[Topic], options: argparse.Nam
     present = {TopicPartition(topic.name, each.number): each.replicas for topic in topics for each in topic.partitions}
     moving = sorted(present.keys() & reassignments(client).keys())
     if moving:
-        raise ClientError(f"{moving[0]} is moving already: wait for that (--wait), or cancel it (--cancel)")
+        raise ClientError(f"{moving[0]} is already being reassigned: wait for that (--wait), or cancel it (--cancel)")
     racks = {node.id: node.rack for node in client.retry(client.view).nodes.values()}
     topology = Topology(racks, ask_hosts(client))
     try:

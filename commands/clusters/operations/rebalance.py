@@ -119,7 +119,7 @@ def _explain(found: Observation, after: Layout, options: argparse.Namespace) -> 
                 say(f"{path} on broker {broker} is full, so it gets no replicas and no leaders.")
             elif after.brokers[broker].directories[path].free_bytes < 0:
                 limit = f"{options.max_disk_usage:.0%}"
-                say(f"WARN {path} on broker {broker} takes no replicas: its disk is above --max-disk-usage {limit}.")
+                say(f"WARN {path} on broker {broker} gets no new replicas: its disk is above --max-disk-usage {limit}.")
     topology = after.build_topology()
     if crowded := [
         name

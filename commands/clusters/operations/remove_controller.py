@@ -32,14 +32,14 @@ def run(options: argparse.Namespace) -> int:
         is_running = seat.id in votes.liveness.running
         rejoins = is_running and joins_automatically(client, seat.id)
         if rejoins:
-            warn(f"controller {seat.id} will take its vote back while it runs with {AUTO_JOIN}=true: stop it first")
+            warn(f"controller {seat.id} will rejoin the quorum while it runs with {AUTO_JOIN}=true: stop it first")
         if not options.dry_run:
             left = pluralize(len(votes.voters) - 1, "voter")
-            confirm(f"Take the vote of controller {seat.id} away, which leaves {left}?", options.yes)
+            confirm(f"Remove controller {seat.id} from the voters, which leaves {left}?", options.yes)
             remove_vote(client, seat.id, votes if options.yes and not is_running else None)
             if rejoins is None and watch_for_rejoining(client, {seat.id}):
                 raise ClientError(
-                    f"Controller {seat.id} has taken its vote back ({AUTO_JOIN}). Stop it, and run this again"
+                    f"Controller {seat.id} has rejoined the quorum ({AUTO_JOIN}). Stop it, and run this again"
                 )
     show([row(votes.controller(seat), "taken away")], COLUMNS, output_format(options))
     return OK

@@ -105,13 +105,13 @@ def run(options: argparse.Namespace) -> int:
     rows = [each.row() for each in passes.values()]
     show(rows, _COLUMNS, output_format(options))
     if any(row["holes"] for row in rows):
-        note("`barnabas doctor` names the holes, and what you can do.", output_format(options))
+        note("`barnabas doctor` lists the lost ranges, and what you can do.", output_format(options))
     for broker, each in passes.items():
         if each.reasons:
             note(f"Not compared on broker {broker}: {'; '.join(each.reasons)}.", output_format(options))
     if any(row["differences"] for row in rows):
         note(
-            "Replicas have different records. `barnabas doctor` names them, and what you can do.",
+            "Replicas have different records. `barnabas doctor` lists them, and what you can do.",
             output_format(options),
         )
     return OK if all(row["result"] == "ok" for row in rows) else FAILED

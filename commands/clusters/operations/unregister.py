@@ -31,7 +31,7 @@ def run(options: argparse.Namespace) -> int:
 
 def _unregister_broker(client: Client, broker: int, *, is_agreed: bool) -> None:
     if broker in client.retry(client.view).nodes:
-        raise ClientError(f"Broker {broker} is running, and would be back at once: stop it first")
+        raise ClientError(f"Broker {broker} is running, and would register again immediately: stop it first")
     held = {
         TopicPartition(topic.name, each.number): each
         for topic in all_topics(client)
@@ -65,12 +65,14 @@ def _warn_of_vote(client: Client, node: int) -> None:
         quorum, _ = describe_quorum(client, of_controllers=client.of_controllers)
         if any(each.replica_id == node for each in quorum.current_voters):
             remove = command("cluster", "remove-controller", str(node))
-            say(f"WARN Node {node} still has a vote. If its controller is gone too, run `{remove}`.")
+            say(f"WARN Node {node} is still a voter. If its controller is gone too, run `{remove}`.")
 
 
 def _unregister_controller(client: Client, controller: int, *, is_agreed: bool) -> None:
     quorum, _ = describe_quorum(client, of_controllers=client.of_controllers)
     if any(each.replica_id == controller for each in quorum.current_voters):
-        raise ClientError(f"Controller {controller} still votes: run `cluster remove-controller {controller}` first")
+        raise ClientError(
+            f"Controller {controller} is still a voter: run `cluster remove-controller {controller}` first"
+        )
     confirm(f"Unregister controller {controller}?", is_agreed)
     unregister_controller(client, controller)

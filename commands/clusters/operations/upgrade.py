@@ -29,7 +29,9 @@ def run(options: argparse.Namespace) -> int:
         wanted = _parse_levels(options.levels, features) if options.levels else _highest(features)
         if wanted and not options.dry_run:
             told = ", ".join(f"{name} from {features[name].level} to {level}" for name, level in wanted.items())
-            confirm(f"Raise {told}? Older releases cannot join then, and there may be no way back.", options.yes)
+            confirm(
+                f"Raise {told}? Older releases can then no longer join, and this may not be reversible.", options.yes
+            )
         for name, level in wanted.items():
             with attempts.attempt(name):
                 upgrade_features(client, {name: level}, is_trial=options.dry_run)

@@ -44,7 +44,7 @@ def check_nodes(cluster: Membership, local_id: int | None) -> None:
         raise SetupError("this cluster has no KRaft quorum: use `barnabas cluster reassign --replicas 3`")
     if down := [each.id for each in cluster.members.values() if not each.is_serving]:
         raise SetupError(
-            f"node {some_of(down)} does not serve. Start it, replace it with `barnabas join`, or remove it with "
+            f"node {some_of(down)} is down. Start it, replace it with `barnabas join`, or remove it with "
             "`barnabas cluster decommission` and `unregister`"
         )
     if len(cluster.members) < REPLICAS:

@@ -126,5 +126,5 @@ def check_cluster_is_lost(responding: Sequence[str]) -> None:
     if responding:
         raise SetupError(
             f"a node of this cluster still runs at {responding[0]}. If the cluster works, add this machine with "
-            "`barnabas join`, which loses nothing. Otherwise stop that node for good"
+            "`barnabas join`, which loses nothing. Otherwise stop that node permanently"
         )

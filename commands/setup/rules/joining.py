@@ -84,7 +84,7 @@ def check_same_network(node: NodeSpec, cluster: Membership) -> None:
 def check_settings_known(cluster: Membership, *, has_file: bool) -> None:
     """With the default retention, the node could delete records that the cluster keeps."""
     if not cluster.serving and not has_file:
-        raise SetupError("no node serves at this moment, so the cluster's settings are unknown: run this again")
+        raise SetupError("no node is currently serving clients, so the cluster's settings are unknown: run this again")
 
 
 def needs_controller(node_id: int, cluster: Membership) -> bool:

@@ -61,7 +61,7 @@ def check_can_create_key(state: HostState) -> None:
     """The first node with the new key has to start, because the passwords have changed by then."""
     if state is not HostState.SET_UP:
         raise SetupError(
-            "this machine's node has no data, or its restore has not ended: finish `barnabas join` or `barnabas init` "
+            "this machine's node has no data, or its restore is incomplete: finish `barnabas join` or `barnabas init` "
             "first, or run this on another node"
         )
 

@@ -79,8 +79,8 @@ def apply_given(settings: ClusterSettings, given: Mapping[str, str]) -> dict[str
     if withheld := [name for name, value in kept.items() if value is None]:
         raise SetupError(
             f"the cluster's nodes set {', '.join(withheld)}. Such values may be secret, so neither nodes nor backups "
-            "reveal them. Put them into a file, in lines KEY=VALUE, and add --settings FILE. An empty value does "
-            "without one"
+            "reveal them. Put them into a file, in lines KEY=VALUE, and add --settings FILE. An empty value leaves "
+            "a setting out"
         )
     result = {name: value or "" for name, value in kept.items()}
     for name, value in given.items():

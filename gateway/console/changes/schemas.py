@@ -43,7 +43,7 @@ def _check_schema(registry: Registry, subject: str, definition: Definition) -> d
         registry.parsed(definition, subject)
         return {"verdict": "The schema is valid, and will be the first version of a new subject."}
     if known := registry.look_up(subject, definition):
-        return {"faults": [f"The subject has this schema already, as version {known.version}."]}
+        return {"faults": [f"The subject already has this schema, as version {known.version}."]}
     verdict = registry.check(subject, definition)
     if not verdict.is_compatible:
         return {"faults": verdict.messages or ["The schema is not compatible with the subject's earlier versions."]}

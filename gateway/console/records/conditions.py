@@ -129,7 +129,7 @@ class _Parser:
             return self._condition()
         self._depth += 1
         if self._depth > DEPTH_MAX:
-            raise ClientError(f"A search can have {DEPTH_MAX} levels of parentheses")
+            raise ClientError(f"A search can have at most {DEPTH_MAX} levels of parentheses")
         matcher = self._alternatives()
         if not self._skip(")"):
             raise ClientError(f"A ) is missing {f'before {self._rest!r}' if self._rest else 'at the end'}")
@@ -140,7 +140,7 @@ class _Parser:
         text = self._rest
         path, sign = self._take(PATH), self._take(_SIGN)
         if not path or not sign:
-            what = f"{text!r} names no field and comparison" if text else "A condition is missing at the end"
+            what = f"{text!r} is not a field with a comparison" if text else "A condition is missing at the end"
             raise ClientError(f"{what}: write it as customer.city=Berlin, or items[0].qty>10")
         if {"not", "and", "or"} & {*path.lower().split()[:-1]} and '"' not in path:
             raise ClientError(f'{path!r} is not understood: write &&, || or !=, or a field\'s name as ["{path}"]')
@@ -159,7 +159,7 @@ class _Parser:
                 break
         text = self._rest[:end]
         if _canonical(text) is None:
-            raise ClientError(f"{text!r} is not JSON: put it in quotes if it is a text")
+            raise ClientError(f"{text!r} is not JSON: put it in quotes if it is a string")
         self._skip(text)
         return text
 
@@ -167,8 +167,8 @@ class _Parser:
         text = self._take(_BARE_IN_PARENTHESES if self._depth else _BARE).strip()
         if _AMBIGUOUS.search(text) or text.count("(") != text.count(")"):
             raise ClientError(
-                f"{text!r} is not understood: put it in quotes if it is a text. Conditions use =, !=, <, <=, > or >=, "
-                "and are joined with && or ||"
+                f"{text!r} is not understood: put it in quotes if it is a string. Conditions use =, !=, <, <=, > or "
+                ">=, and are joined with && or ||"
             )
         return text
 

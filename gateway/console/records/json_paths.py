@@ -58,7 +58,7 @@ def parse_columns(text: str) -> dict[str, Path]:
             raise ClientError(f"{text[at:].strip()!r} is not a field: write columns as customer.city, items[0].qty")
         columns[found[1]], at = parse_path(found[1]), found.end()
     if len(columns) > COLUMNS_MAX:
-        raise ClientError(f"A list can have {COLUMNS_MAX} columns of JSON fields")
+        raise ClientError(f"A list can have at most {COLUMNS_MAX} columns of JSON fields")
     return columns
 
 

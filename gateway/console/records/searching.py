@@ -94,5 +94,5 @@ def search_of(text: str, by: str = "", part: str = "") -> Search:
     if not text:
         return Search()
     if len(text) > TEXT_MAX:
-        raise ClientError(f"A search can have {TEXT_MAX} characters")
+        raise ClientError(f"A search can have at most {TEXT_MAX} characters")
     return Search(_MATCHERS.get(by, text_matcher)(text), (part,) if part in PARTS else PARTS)

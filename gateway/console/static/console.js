@@ -4,7 +4,7 @@
 
 const LIVE_MS = 2000;
 const AGAIN_MS = 10000;
-const NO_ANSWER = "The console does not answer.";
+const NO_ANSWER = "The console is not responding.";
 const $ = (selector, within = document) => within.querySelector(selector);
 const $$ = (selector, within = document) => [...within.querySelectorAll(selector)];
 const pause = (ms) => new Promise((done) => setTimeout(done, ms));
@@ -143,7 +143,7 @@ async function copy(button) {
     document.addEventListener("copy", put, { once: true });
     const isCopied = document.execCommand("copy");
     document.removeEventListener("copy", put);
-    if (!isCopied) return void (button.textContent = "The browser refuses");
+    if (!isCopied) return void (button.textContent = "Copy failed");
   }
   button.textContent = "Copied";
   await pause(2000);

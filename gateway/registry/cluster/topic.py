@@ -170,7 +170,7 @@ class SchemasTopic:
             check(described.error_code, operation="read", topic=self._options.topic)
             leader = next((each.leader_id for each in described.partitions if each.partition_index == 0), -1)
             if leader < 0:
-                raise UnreachableError(f"{self._partition} has no leader at this moment")
+                raise UnreachableError(f"{self._partition} currently has no leader")
             self._place = leader, described.topic_id
         return self._place
 

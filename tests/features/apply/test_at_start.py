@@ -37,7 +37,7 @@ def test_a_new_node_needs_its_file_and_one_with_data_does_not(tmp_path):
         wait_until(lambda: node.log_text().count("start.yaml is applied") == 2, "the file is applied")
         made = "topics: {a: {partitions: 1, config: {retention.ms: 5000000, segment.ms: 70000}}, b: }"
         assert target.apply(made, "--dry-run")[:2] == (0, "")
-        assert node.log_text().count("not made, because it") == 2
+        assert node.log_text().count("not applied, because it") == 2
 
         file.write_text("topics: [")
         node.restart()

@@ -94,7 +94,7 @@ def check(bootstrap: str, first_broker: str) -> None:
     # So slow that it does not end by itself.
     rows("cluster reassign moved --brokers 2 --throttle 1KB --no-wait -y")
     assert {each["topic"] for each in rows("cluster reassign")} == {"moved"}
-    assert "is moving already" in run_line("cluster reassign moved --brokers 3 -y", bootstrap).errors
+    assert "is already being reassigned" in run_line("cluster reassign moved --brokers 3 -y", bootstrap).errors
     assert rows("cluster reassign --cancel")
     assert rows("cluster reassign") == []
 

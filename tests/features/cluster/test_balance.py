@@ -244,7 +244,7 @@ def test_a_controller_that_joins_automatically_loses_its_vote_once_it_has_stoppe
         bootstrap = cluster.nodes[1].bootstrap
         await_brokers(bootstrap, {1, 2, 3})
         done = succeed(bootstrap, "decommission 3")
-        assert "would take its vote back" in done.errors and '"can_stop": false' in done.out
+        assert "would rejoin the quorum" in done.errors and '"can_stop": false' in done.out
         cluster.nodes[3].stop()
         await_brokers(bootstrap, {1, 2})
         assert "has no replicas and no vote" in succeed(bootstrap, "decommission 3").errors
@@ -257,8 +257,8 @@ def test_no_vote_goes_while_another_voter_has_just_stopped_or_if_it_comes_back(t
     with running_cluster(cluster):
         bootstrap = cluster.nodes[1].bootstrap
         done = succeed(bootstrap, "decommission 3")
-        assert "would take its vote back" in done.errors and '"can_stop": false' in done.out
-        assert "has taken its vote back" in run_line("cluster remove-controller 3 -y", bootstrap).errors
+        assert "would rejoin the quorum" in done.errors and '"can_stop": false' in done.out
+        assert "has rejoined the quorum" in run_line("cluster remove-controller 3 -y", bootstrap).errors
         cluster.nodes[2].stop()
         assert "start controller 2 first (controller 2 is down)" in refusal(bootstrap, "decommission 3")
         assert voters(bootstrap) == {1, 2, 3}
@@ -284,11 +284,11 @@ def test_a_directory_is_emptied_after_a_killed_run_and_despite_a_long_name(tmp_p
         rows_of(bootstrap, f"config set topic {'n' * 240} {LEADER_REPLICAS}=*")
         wait_until(lambda: own_lists.items() <= throttles(bootstrap).items())
         done = succeed(bootstrap, f"decommission 1 --dir {second}")
-        assert "are set already" in done.errors and "is empty" in done.errors
+        assert "are already set" in done.errors and "is empty" in done.errors
         assert replica_counts(bootstrap) == {1: 6, 2: 2}
         wait_until(lambda: throttles(bootstrap) == own_lists, "only the user's throttle stays")
         assert len(read_values(bootstrap, "t", 4)) == 160
-        assert "still votes" in succeed(bootstrap, "decommission 1 --keep-vote").errors
+        assert "is still a voter" in succeed(bootstrap, "decommission 1 --keep-vote").errors
 
 
 @pytest.mark.long

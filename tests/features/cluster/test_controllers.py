@@ -56,9 +56,9 @@ def test_a_controller_is_replaced_by_one_command(kind: type[Cluster], tmp_path: 
             return [(each["node"], "observer" if each["role"] == "observer" else "votes") for each in info["quorum"]]
 
         own_file = f"--command-config {third.properties_file}"
-        assert "its vote already" in run_line(f"cluster add-controller {own_file}", bootstrap).errors
+        assert "is already a voter" in run_line(f"cluster add-controller {own_file}", bootstrap).errors
         lose_disk(third)
-        wait_until(lambda: "does not run" in run("cluster add-controller").errors)
+        wait_until(lambda: "is down" in run("cluster add-controller").errors)
         assert "2 voters would run, and more than half have to" in run("cluster remove-controller 2 -y").errors
 
         third.format("--no-initial-controllers")
@@ -78,7 +78,7 @@ def test_a_controller_is_replaced_by_one_command(kind: type[Cluster], tmp_path: 
         assert main(["cluster", "add-controller", "--command-config", str(third.properties_file), "-y"]) == 0
         assert roles() == [(1, "votes"), (2, "votes"), (3, "votes")]
 
-        assert "still votes" in run("cluster unregister 3 --controller -y").errors
+        assert "is still a voter" in run("cluster unregister 3 --controller -y").errors
         rows(run("cluster remove-controller 3 -y"))
         third.stop()
         assert rows(run("cluster unregister 3 --controller -y")) == [{"controller": 3, "result": "forgotten"}]

@@ -317,7 +317,7 @@ def test_a_record_is_written_with_a_schema(page: Page, served: Served) -> None:
     visit(page, "/topics/orders-dead-letters/produce")
     page.get_by_label("Form of the value").select_option("subject")
     page.get_by_label("Schema of the value").fill("payments-value")
-    for value, text in (('{"order": 1}', "does not fit schema"), ('{"order": 1, "cents": 2}', '"method": "card"')):
+    for value, text in (('{"order": 1}', "does not match schema"), ('{"order": 1, "cents": 2}', '"method": "card"')):
         page.get_by_label("Value", exact=True).fill(value)
         page.get_by_role("button", name="Write").click()
         expect(page.locator("main")).to_contain_text(text)

@@ -60,10 +60,10 @@ def test_certificates_logins_over_tls_and_a_node_that_is_down(browser: Browser, 
 
         own = ("--command-config", str(tmp_path / "own"), "--password-file", str(tmp_path / "password"))
         with serving("console", "-b", bootstrap, *own) as address, tab(browser, address) as page:
-            assert "password of its own" in visit(page, "/topics")
+            assert "the console's password" in visit(page, "/topics")
             page.get_by_label("Password").fill("wrong")
             page.keyboard.press("Enter")
-            expect(page.get_by_role("alert")).to_contain_text("not the password")
+            expect(page.get_by_role("alert")).to_contain_text("Wrong password")
             log_in(page, "offen, Sesam")
             third.kill()
             expect(page.get_by_text("1 without a leader")).to_be_visible()

@@ -196,11 +196,11 @@ def test_a_user_is_created_given_a_new_password_and_deleted(served: Served) -> N
     def is_accepted(password: str) -> bool:
         return send(served.with_logins, "/login", user="a=b c", password=password).status == 303
 
-    assert "not the same" in send(served.app, "/access/users/new", name="a=b c", password="1", again="2").text
+    assert "do not match" in send(served.app, "/access/users/new", name="a=b c", password="1", again="2").text
     assert send(served.app, "/access/users/new", name="a=b c", password="1", again="1").status == 303
     assert "a=b c" in ask(served.app, "/access/users").text and is_accepted("1")
     refused = send(served.app, "/access/users/new", name="a=b c", password="secret", again="secret").text
-    assert "There is a user" in refused and "secret" not in refused
+    assert "already exists" in refused and "secret" not in refused
     assert send(served.app, "/access/users/password?name=a%3Db+c", password="2", again="2").status == 303
     wait_until(lambda: is_accepted("2"))
     assert send(served.app, "/access/users/delete?name=a%3Db+c").status == 303
@@ -243,7 +243,7 @@ def test_a_quota_is_set_changed_and_removed(served: Served) -> None:
 
     fields = {"user": "anna", "default-client-id": "1", "key": "producer_byte_rate"}
     assert "is not a size" in send(served.app, "/access/quotas/set", **fields, value="much").text
-    assert "an address alone" in send(served.app, "/access/quotas/set", **fields, value="1", ip="10.0.0.1").text
+    assert "or an IP address" in send(served.app, "/access/quotas/set", **fields, value="1", ip="10.0.0.1").text
     assert send(served.app, "/access/quotas/set", **fields, value="12345678").status == 303
     (change,) = _links(served, "/access/quotas", "Change")
     assert filled(served.app, change)["value"] == "12345678"
@@ -264,7 +264,7 @@ def test_only_the_transaction_that_hangs_is_aborted_past_its_coordinator(served:
     (address,) = _links(served, "/transactions/hanging", "Abort")
     assert ask(served.app, address.replace("offset=1", "offset=0")).status == 404
     assert send(served.app, address).status == 303
-    assert "No transaction hangs" in ask(served.app, "/transactions/hanging").text
+    assert "No hanging transactions" in ask(served.app, "/transactions/hanging").text
     assert "Ongoing" in ask(served.app, "/transactions").text
     assert send(served.app, "/transaction/abort?id=at+work").status == 303
     assert "Ongoing" not in ask(served.app, "/transaction?id=at+work").text

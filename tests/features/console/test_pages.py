@@ -129,7 +129,7 @@ def test_a_reading_can_be_saved(app: ASGIApp) -> None:
     rows = list(csv.reader(io.StringIO(ask(app, "/topics/odd/download?as=csv").text)))
     assert rows[0][-3:] == ["key", "value", "headers"]
     assert [row[3:] for row in rows[1:2]] == [[SCRIPT, SCRIPT, f"{SCRIPT}={SCRIPT}"]]
-    assert "names no field" in ask(app, "/topics/orders/download?q=x&by=field").text
+    assert "is not a field" in ask(app, "/topics/orders/download?q=x&by=field").text
 
 
 def write(client, topic, value, headers=()):
@@ -218,7 +218,7 @@ def test_a_group_shows_its_lag_and_why(app: ASGIApp) -> None:
 
 def test_the_nodes_are_listed(app: ASGIApp) -> None:
     text = ask(app, "/nodes").text
-    assert "works as Apache Kafka" in text and "active controller" in ask(app, "/nodes/quorum").text
+    assert "metadata version" in text and "active controller" in ask(app, "/nodes/quorum").text
 
 
 def test_the_overview_shows_doctors_findings(app: ASGIApp) -> None:

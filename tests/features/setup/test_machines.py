@@ -60,7 +60,7 @@ def test_no_command_misses_the_data_of_several_processes(nodes, tmp_path):
         try:
             poll(lambda: node.run("cluster", "health", code=None), lambda done: done.returncode == 0)
             assert node.read_values("orders") == ["one"]
-            assert "its vote already" in node.run("cluster", "add-controller", "--command-config", node.file).stderr
+            assert "is already a voter" in node.run("cluster", "add-controller", "--command-config", node.file).stderr
             assert "uses" in node.refuse("join", 1, *node.place)
         finally:
             service.terminate()

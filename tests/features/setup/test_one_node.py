@@ -102,7 +102,7 @@ def test_client_takes_over_nothing(first, tmp_path):
     first.run("user", "create", "carol", stdin="secret\n")
     first.run("acl", "allow", "User:dave", "read", "topic", "salaries")
     assert "has not set its password" in first.refuse("client", "carol", "--new-password")
-    assert "has ACLs already" in first.refuse("client", "dave")
+    assert "already has ACLs" in first.refuse("client", "dave")
     assert "--new-password" in first.refuse("client", "shop", "-o", tmp_path / "elsewhere")
     assert "another user" in first.refuse("client", "erin", "-o", "shop")
     (tmp_path / "go.json").write_text("mine")

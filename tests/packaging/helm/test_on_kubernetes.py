@@ -165,7 +165,7 @@ def test_brokers_are_added_without_a_restart_and_not_removed_by_accident(kuberne
     helm(kubernetes, "restart.waitSeconds=10", "restart.allowSingleReplica=false")
     await_healthy(kubernetes)
     removal = ("exec", "kafka-0", "--", "barnabas", "cluster", "remove-controller", "2", "--dry-run")
-    assert "will take its vote back" in kubernetes.run("kubectl", *removal).stderr
+    assert "will rejoin the quorum" in kubernetes.run("kubectl", *removal).stderr
     before = addresses(kubernetes)
     helm(kubernetes, "brokers.replicas=4")
     assert before.items() < addresses(kubernetes).items()

@@ -229,10 +229,10 @@ def test_an_unsupported_api_is_reported() -> None:
     ("answer", "problem"),
     [
         (b"HTTP/1.1 400 Bad Request\r\n\r\n", "it speaks HTTP"),
-        (b"\x15\x03\x03\x00\x02\x02\x46", "it wants TLS: set security.protocol=SSL"),
+        (b"\x15\x03\x03\x00\x02\x02\x46", "it requires TLS: set security.protocol=SSL"),
         (b"\xff\xff\xff\xff....", "its response is not a Kafka response"),
         (b"\x00\x00\x00\x05\x00\x00\x00\x63\x00", "its response cannot be parsed: got response 99 instead of"),
-        (None, r"without an answer: it probably wants a login \(security.protocol=SASL_PLAINTEXT\)"),
+        (None, r"without a response: it probably requires a login \(security.protocol=SASL_PLAINTEXT\)"),
     ],
 )
 def test_a_server_that_is_not_a_broker_is_reported(answer: bytes | None, problem: str) -> None:
@@ -249,7 +249,7 @@ def test_a_server_that_is_not_a_broker_is_reported(answer: bytes | None, problem
 @pytest.mark.parametrize(
     ("client", "cause"),
     [
-        ({}, "wants TLS"),
+        ({}, "requires TLS"),
         (AUTHORITY.trust, "it requires a client certificate, and ssl.keystore is not set"),
         ({**AUTHORITY.trust, **Authority().identity("x")}, "it does not trust the certificate of this side"),
         (Authority().trust, "its certificate is not trusted: ssl.truststore lacks its issuer"),

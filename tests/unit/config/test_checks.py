@@ -226,7 +226,9 @@ def test_a_misspelt_key_is_reported_with_a_suggestion(key: str, similar: str | N
 
 def test_a_disabled_cleaner_is_reported() -> None:
     warnings = load_node_config(overrides=["log.cleaner.enable=false"]).warnings
-    assert warnings == ["log.cleaner.enable is false: compacted topics, __consumer_offsets among them, only grow"]
+    assert warnings == [
+        "log.cleaner.enable is false: compacted topics, including __consumer_offsets, grow without limit"
+    ]
     assert not load_node_config(overrides=["log.cleanup.policy=compact"]).warnings
 
 

@@ -160,7 +160,7 @@ def test_others_directories_are_refused() -> None:
     for line, reason in {
         "broker.id=2": "belongs to broker 2",
         "broker.id=1\ncluster.id=other": "belongs to cluster other",
-        f"version=1\nnode.id=1\ncluster.id={CLUSTER}": "without ZooKeeper already",
+        f"version=1\nnode.id=1\ncluster.id={CLUSTER}": "already belongs to a KRaft node",
     }.items():
         files = disk()
         files.write_bytes("/b/meta.properties", line.encode())

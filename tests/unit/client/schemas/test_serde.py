@@ -114,7 +114,7 @@ def test_a_schema_is_fetched_once_for_both_directions(server: Prepared) -> None:
 def test_data_that_does_not_fit_is_left_alone_or_refused_with_the_cause(server: Prepared) -> None:
     serde = Serde(Registry(server.url))
     assert serde.decode(ANN[:-1]) is None
-    with pytest.raises(SerializationError, match="does not fit schema 7"):
+    with pytest.raises(SerializationError, match="does not match schema 7"):
         serde.read(ANN[:-1])
     with pytest.raises(SerializationError, match="zero byte"):
         serde.read(b"Ann")
@@ -148,7 +148,7 @@ def test_keys_that_look_like_ever_new_ids_cost_few_requests_and_do_not_hide_valu
     ("answer", "cause"),
     [
         ((500, {"error_code": 50001, "message": "store"}), "store"),
-        ((401, b"<html>"), "refuses the login"),
+        ((401, b"<html>"), "rejected the login"),
         ((404, b"<html>"), "not as a Schema Registry does"),
         ((200, {"other": 1}), "does not answer as a Schema Registry does"),
     ],

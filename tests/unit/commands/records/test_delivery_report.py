@@ -50,4 +50,4 @@ def test_a_compacted_topic_reports_that_a_record_needs_a_key() -> None:
 def test_a_record_that_ran_out_of_time_leads_to_the_doctor() -> None:
     tally = DeliveryReport()
     tally.count(KafkaError(KafkaError._MSG_TIMED_OUT, "timed out"), Message(0, None))
-    assert tally.cause == "timed out; `barnabas doctor` looks for the cause"
+    assert tally.cause == "timed out; `barnabas doctor` can help to find the cause"

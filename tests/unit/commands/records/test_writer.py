@@ -29,4 +29,4 @@ def test_a_signal_abandons_pending_records_and_counts_them(capsys: pytest.Captur
         signal.signal(signal.SIGTERM, before[1])
     assert (writer.stopped_by, tally.failed) == (signal.SIGINT, 2)
     assert tally.cause.startswith("interrupted before a node confirmed it")
-    assert "Waiting until 2 records can be written. Ctrl-C gives up.\n" in capsys.readouterr().err
+    assert "Waiting until 2 records can be written. Ctrl-C cancels.\n" in capsys.readouterr().err

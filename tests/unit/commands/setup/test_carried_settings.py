@@ -115,7 +115,7 @@ def test_what_only_some_nodes_need_does_not_block_a_rejoin(generate, capsys, nee
     with pytest.raises(SetupError, match=f"{next(iter(needs))}.*--settings FILE"):
         generate([needs, needs], is_rejoin=True)
     assert generate([needs | FOREVER | TWO, TWO], is_rejoin=True) == FOREVER | TWO
-    assert "does without" in capsys.readouterr().err
+    assert "is set up without" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(

@@ -262,7 +262,7 @@ def test_votes_go_to_different_machines():
         (grown(down=[3], observers=[3]), 3, None),
         (cluster(1, 2, observers=[]), 2, "has not caught up"),
         (grown(down=[2, 3], observers=[3]), 3, "start controller 2 first"),
-        (cluster(1, observers=[1]), 1, "the only one that votes"),
+        (cluster(1, observers=[1]), 1, "the only voter"),
     ],
 )
 def test_vote_keeps_the_majority(members, node_id, refusal):
@@ -289,7 +289,7 @@ def test_only_copies():
         (cluster(1, 2, 3, settings={2: {"default.replication.factor": "1"}}), None),
         (cluster(1, 2, 3, settings={2: LOW_DEFAULTS}), "the file of node 2 has to change"),
         (cluster(1, 2, 3, voters=()), "no KRaft quorum"),
-        (cluster(1, 2, 3, down=[3]), "node 3 does not serve"),
+        (cluster(1, 2, 3, down=[3]), "node 3 is down"),
         (cluster(1, 2), "needs three"),
     ],
 )
