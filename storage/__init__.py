@@ -1,4 +1,4 @@
-"""One partition's log and its files, in Apache Kafka's own format.
+"""Stores partition logs on disk, in Apache Kafka's own format. Start reading at log.py.
 
     log.py         appends, truncation and offsets; readable_log.py is the read-only part
     segment.py     one segment with its indexes

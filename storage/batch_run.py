@@ -1,4 +1,5 @@
-"""The fast path for many small batches: checks and indexes a run of them in C, for recovery, followers and backups.
+"""The fast path for many small batches: checks and indexes consecutive batches in C, for recovery, followers and
+backups.
 
 A run consists of intact batches of the current format and of one leader epoch, whose offsets ascend. It ends before any
 other batch, which the caller's general path then judges.
@@ -51,7 +52,10 @@ class BatchRun(NamedTuple):
     next_offset: int
     max_timestamp: int
     last_indexed_position: int
-    """This and the next two describe the segment once it has the run."""
+    """The file position of the segment's last indexed batch, once these batches are appended.
+
+    `segment_max_timestamp` and `offset_of_max_timestamp` also describe the segment after the append.
+    """
     segment_max_timestamp: int
     offset_of_max_timestamp: int
     offset_entries: tuple[bytes, bytes]
@@ -71,7 +75,10 @@ class BatchRun(NamedTuple):
         return [RecordBatch(data[at : _end_of_batch(data, at)], at) for at in array("i", self.producer_positions)]
 
     def has_all_whole_batches(self, data: memoryview) -> bool:
-        """A fetch response may end within a batch."""
+        """Whether the run covers every complete batch in `data`.
+
+        A partial batch may remain, as at the end of a fetch response.
+        """
         return len(data) - self.size < LOG_OVERHEAD_BYTES or _end_of_batch(data, self.size) > len(data)
 
 
@@ -81,7 +88,10 @@ def _end_of_batch(data: memoryview, position: int) -> int:
 
 
 def scan_run(data: memoryview, start: RunStart, indexes: IndexState) -> BatchRun | None:
-    """Returns the run at the start of the data; None if it is empty, or without the C extension."""
+    """Checks and indexes the consecutive valid batches of one leader epoch at the start of `data`.
+
+    Returns None if there are none, or if the C extension is missing.
+    """
     if _native is None:
         return None
     run = BatchRun(*_native.scan_run(data, start, indexes))
@@ -89,14 +99,18 @@ def scan_run(data: memoryview, start: RunStart, indexes: IndexState) -> BatchRun
 
 
 def is_complete_run(data: memoryview, start_offset: int, end_offset: int) -> bool:
-    """Whether the data is one run, with a record for each of these offsets and for no other."""
+    """Whether `data` consists of valid batches of one leader epoch, with exactly one record for each offset in
+    [start_offset, end_offset).
+
+    Always False without the C extension.
+    """
     run = scan_run(data, RunStart(start_offset, start_offset, 0, max(_first_epoch(data), 0), False), _NO_INDEXES)
     expected = len(data), end_offset, end_offset - start_offset
     return run is not None and (run.size, run.next_offset, run.records_count) == expected
 
 
 def read_producer_batches(file: File, base_offset: int, position: int, end: int, name: str) -> Iterator[RecordBatch]:
-    """Like `batches_of`, but yields only batches that can affect the producer state."""
+    """Yields the batches between two file positions that can affect the producer state."""
     while position < end:
         data = memoryview(read_range(file, min(SCAN_BYTES, end - position), position))
         chunk_end = position + len(data)

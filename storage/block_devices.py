@@ -10,7 +10,7 @@ _ROOT: Final = Path("/")
 
 
 def is_same_disk(first: str | Path, second: str | Path) -> bool:
-    """Whether that is known to be so. Outside Linux, only a shared file system is detected."""
+    """Whether two folders are known to be on the same disk. Outside Linux, only a shared file system is detected."""
     try:
         return not find_disks(os.stat(first).st_dev, first).isdisjoint(find_disks(os.stat(second).st_dev, second))
     except OSError:  # A missing backup and an offline log directory have reports of their own.
@@ -18,7 +18,7 @@ def is_same_disk(first: str | Path, second: str | Path) -> bool:
 
 
 def find_disks(device: int, folder: str | Path, root: Path = _ROOT) -> set[str]:
-    """Returns names for a folder's file system, and for the disks below it. `root` has sys, proc and dev."""
+    """Returns identifiers of a folder's file system and of the disks under it. `root` contains sys, proc and dev."""
     number = f"{os.major(device)}:{os.minor(device)}"
     block = root / "sys/dev/block" / number
     if block.exists():
@@ -33,7 +33,10 @@ def find_disks(device: int, folder: str | Path, root: Path = _ROOT) -> set[str]:
 
 
 def _find_block_device(source: str, root: Path) -> Path:
-    """A service with PrivateDevices= has no links in /dev/mapper, so the name of such a device is looked up in /sys."""
+    """Returns the sysfs folder of a mount's source device.
+
+    A service with PrivateDevices= has no links in /dev/mapper, so the name of such a device is looked up in /sys.
+    """
     devices = root / "sys/class/block"
     for file in devices.glob("*/dm/name"):
         if source == f"/dev/mapper/{os.fsdecode(file.read_bytes()).strip()}":

@@ -189,7 +189,10 @@ def _escape(value: str) -> str:
 
 
 def read_properties(data: bytes) -> dict[str, str]:
-    """The part of Java's properties syntax that can occur: comments, key=value, backslash escapes, no continuations."""
+    """Parses Java properties with comments, key=value lines and backslash escapes.
+
+    Continuation lines are not supported.
+    """
     values = {}
     for line in _lines(data.decode("latin-1")):
         line = line.lstrip()

@@ -92,8 +92,10 @@ logger = logging.getLogger(__name__)
 
 
 class LogDirectories:
-    """The log directories of a node; see the module. Call `open` first, then `begin_load`; run its jobs, call `loaded`
-    for each, and at last `end_load`."""
+    """Manages all log directories of a node, and the logs in them.
+
+    To start, call `open` and `begin_load`, run the returned jobs, pass each to `loaded`, and finally call `end_load`.
+    """
 
     def __init__(
         self,
@@ -104,7 +106,7 @@ class LogDirectories:
         spaces: Mapping[str, DiskSpace] = MappingProxyType({}),
         new_uuid: Callable[[], Uuid],
     ) -> None:
-        """`spaces` has the directories that reserve disk space, by path."""
+        """`spaces` maps the path of each directory that reserves disk space to its `DiskSpace`."""
         self._files = files
         self._settings = LogSettings(OpenSegments()) if settings is None else settings
         self._new_uuid = new_uuid
@@ -129,19 +131,24 @@ class LogDirectories:
         self.are_strays_logs = False
         """Whether stray logs get names that Kafka releases before 3.7 tolerate."""
         self.corrupt: dict[TopicPartition, CorruptLogError] = {}
-        """Partitions whose log was refused. Their directories are fine."""
+        """The partitions whose log could not be opened, with the error. Their log directories stay online."""
         self.damaged: list[TopicPartition] = []
         """The logs that were loaded with holes, until their repair begins."""
         self.on_suspicion: Callable[[TopicPartition, int], None] | None = None
-        """Gets the base offset of a segment that may be damaged, on any thread."""
+        """A callback for a segment that may be damaged.
+
+        It gets the partition and the segment's base offset, on any thread.
+        """
         self._to_remove: list[Deletion] = []
         """The directories of deleted logs."""
 
     # directories
 
     def open(self) -> None:
-        """Make, read and lock the directories. Raises DirectoryError if another process has one, or if none is
-        usable."""
+        """Creates, reads and locks the log directories.
+
+        Raises DirectoryError if another process has locked one, or if none is usable.
+        """
         for directory in self.directories.values():
             try:
                 self._open_directory(directory)
@@ -189,8 +196,10 @@ class LogDirectories:
         return [directory for directory in self.directories.values() if not directory.is_online]
 
     def verify_identity(self, cluster_id: str | None, node_id: int) -> str:
-        """Returns the cluster's id. DirectoryError unless every directory was formatted for this node of this cluster
-        (None: of any cluster, but one)."""
+        """Checks that every online directory was formatted for this node and cluster, and returns the cluster id.
+
+        With `cluster_id` None, the directories only have to agree with each other. Raises DirectoryError otherwise.
+        """
         found = {directory.path: directory.meta_properties for directory in self.online}
         return verify_identity(found, cluster_id, node_id)
 
@@ -217,8 +226,10 @@ class LogDirectories:
         return self.directories[log.log_dir]
 
     def disk_usage(self, path: str) -> tuple[int, int]:
-        """Returns how many bytes the volume has, and how many of them are left to us: none if the directory rejects
-        records. This may block on the disk."""
+        """Returns the total and the free bytes of a log directory's volume.
+
+        The free bytes are 0 while the directory rejects records as full. This may block on the disk.
+        """
         space = self.directories[path].space
         total, free = space.measure()
         return total, 0 if space.is_full else free
@@ -262,8 +273,9 @@ class LogDirectories:
     # loading
 
     def broker_epoch_at_clean_shutdown(self) -> int | None:
-        """Returns the broker epoch in which all directories were left; None unless each of them was left cleanly
-        (KIP-966)."""
+        """Returns the broker epoch of the last clean shutdown, or None unless all directories record the same one
+        (KIP-966).
+        """
         epochs = set()
         for directory in self.directories.values():
             if not directory.is_online:
@@ -336,7 +348,10 @@ class LogDirectories:
         return jobs
 
     def _load_manifest(self, directory: LogDirectory) -> None:
-        """Loading a log removes the files that explain why a segment is gone, so the manifest is updated first."""
+        """Reads the directory's segment manifest, and drops the segments that were deleted on purpose.
+
+        This must precede loading the logs, which removes the files that explain why a segment is gone.
+        """
         epoch, stored = read_manifest(self._files, directory.path)
         for name, manifest in stored.items() if epoch == directory.broker_epoch != NO_EPOCH else ():
             with suppress(FileNotFoundError, NotADirectoryError):
@@ -348,7 +363,10 @@ class LogDirectories:
             write_manifest(self._files, directory.path, epoch, directory.manifests)
 
     def set_broker_epoch(self, broker_epoch: int) -> None:
-        """Before the load, this is the epoch of the last run. Only a manifest of that epoch is believed."""
+        """Sets the broker epoch for the directories' manifests.
+
+        Before loading, pass the epoch of the last run: only a manifest of that epoch is trusted.
+        """
         for directory in self.directories.values():
             directory.changes += directory.broker_epoch != broker_epoch and bool(directory.manifests)
             directory.broker_epoch = broker_epoch
@@ -395,7 +413,8 @@ class LogDirectories:
             return {}
 
     def loaded(self, job: LoadJob) -> Log | None:
-        """Takes the log of a job that has run. Returns None if the log was refused or its directory has failed.
+        """Registers the log that a finished `LoadJob` has opened, and returns it. Returns None if the log could not be
+        opened, or if its directory has failed.
 
         Raises DirectoryError where the node must not start: a partition has two logs, no descriptors are left, or the
         disk is full.
@@ -487,8 +506,10 @@ class LogDirectories:
         directory: LogDirectory | None = None,
         is_future: bool = False,
     ) -> LoadJob:
-        """Returns a job that makes an empty log, in the directory with the fewest logs unless one is given. `loaded`
-        takes the log."""
+        """Returns a job that creates an empty log, by default in the directory with the fewest logs.
+
+        Pass the job to `loaded` once it has run.
+        """
         assert topic_partition not in (self.future_logs if is_future else self.logs), topic_partition
         if topic_partition in self.corrupt:
             raise self.corrupt[topic_partition]
@@ -528,17 +549,20 @@ class LogDirectories:
         return log
 
     def delete(self, topic_partition: TopicPartition, now_ms: int, *, is_future: bool = False) -> LogDirectory | None:
-        """Renames the log's directory, for `take_deletions` to remove later. Returns the log directory it was in. The
-        checkpoints of that one still name the log, and the caller rewrites them later, for any number of logs at once.
+        """Renames a log's folder for later removal by `take_deletions`, and returns the log directory that held it.
 
-        Returns None if there is no such log; raises StorageError if it may be in a directory that is offline.
+        That directory's checkpoints still name the log. The caller rewrites them later, for any number of logs at once.
+        Returns None if there is no such log, and raises StorageError if the log may be in an offline directory.
         """
         return self._set_aside(topic_partition, DirectoryKind.DELETE, now_ms, is_future)
 
     def mark_stray(
         self, topic_partition: TopicPartition, now_ms: int, *, is_future: bool = False
     ) -> LogDirectory | None:
-        """Keeps the log under another name, because its partition is not this broker's. Returns as `delete` does."""
+        """Renames a log as stray, because its partition is not assigned to this broker.
+
+        Returns its log directory, as `delete` does.
+        """
         return self._set_aside(topic_partition, DirectoryKind.STRAY, now_ms, is_future)
 
     def _set_aside(
@@ -661,8 +685,11 @@ class LogDirectories:
         return [self._checkpoint(directory) for directory in changed]
 
     def begin_copy(self, log: Log, now_ms: int) -> Callable[[], Log]:
-        """Returns a job that creates an empty log to replace this one. No checkpoint lists it, and every start deletes
-        it. `adopt_copy` or `discard_copy` follows."""
+        """Returns a job that creates an empty log, which is to be filled and then replace `log`.
+
+        Call `adopt_copy` or `discard_copy` afterwards. Until then no checkpoint lists the copy, and a restart deletes
+        it.
+        """
         directory = self.of(log)
         path = directory.file(marked_name(log.topic_partition, DirectoryKind.DELETE, self._new_uuid()))
 
@@ -683,7 +710,10 @@ class LogDirectories:
         return create
 
     def adopt_copy(self, copy: Log) -> Callable[[], None]:
-        """Gives the copy the name of its log, which has been marked as stray. Returns a job that syncs the name."""
+        """Renames a log from `begin_copy` into the place of the original, which must be marked as stray first.
+
+        Returns a job that syncs the rename.
+        """
         name = copy.topic_partition
         directory = self.of(copy)
         assert name not in self.logs, name
@@ -702,7 +732,7 @@ class LogDirectories:
         return lambda: self._sync_names(directory.path)
 
     def discard_copy(self, copy: Log, now_ms: int) -> None:
-        """Deletes a copy, unless it was adopted."""
+        """Schedules the deletion of a log from `begin_copy`, unless `adopt_copy` has put it into use."""
         if copy.directory.endswith(DirectoryKind.DELETE.value):
             self._to_remove.append(Deletion([copy.directory], now_ms, copy.close_files()))
 
@@ -766,9 +796,12 @@ class LogDirectories:
         return self._checkpoint(directory)
 
     def checkpoint_before_truncation(self, log: Log, offset: int) -> CheckpointJob | None:
-        """Returns a job to run before `log.truncate_to(offset)`; None if the checkpoints do not go beyond that offset
-        anyway. From here on no checkpoint says more of this log, even one that is made for another log before the
-        truncation."""
+        """Lowers the log's checkpointed offsets for a truncation, and returns a job to run before
+        `log.truncate_to(offset)`.
+
+        Returns None if the checkpoints do not exceed that offset anyway. From this call on, every checkpoint has the
+        lowered values, even one that is written for another log before the truncation.
+        """
         directory = self.of(log)
         point = log.truncation_point(offset)
         log.recovery_point = min(log.recovery_point, point)
@@ -800,12 +833,13 @@ class LogDirectories:
     # stopping
 
     def begin_close(self, now_ms: int) -> list[CloseJob]:
-        """Returns jobs that close the logs, in any order. `end_close` follows."""
+        """Returns jobs that close the logs, and may run in any order. Call `end_close` once they have run."""
         return [CloseJob(log, now_ms) for log in self.all_logs()]
 
     def end_close(self, jobs: Iterable[CloseJob], broker_epoch: int) -> None:
-        """Writes the checkpoints, marks the directories in which every log was closed well as cleanly stopped, and
-        releases the locks."""
+        """Finishes a shutdown: writes the checkpoints, marks as clean each directory whose logs all closed, and
+        releases the locks.
+        """
         failed = {job.log.log_dir for job in jobs if job.failure is not None}
         self.note_all()
         self.set_broker_epoch(broker_epoch)

@@ -59,32 +59,38 @@ class LogDirectory:
         self.logs_count = 0
         """How many logs the directory has, with those that are about to be created."""
         self.recovery_points: dict[TopicPartition, int] = {}
-        """The contents of the next checkpoint. Only the owner's thread changes this; a job copies it when it runs."""
+        """The recovery point of each log, for the next checkpoint.
+
+        Only the owner's thread changes this; a job copies it when it runs.
+        """
         self.log_start_offsets: dict[TopicPartition, int] = {}
         self.first_dirty_offsets: dict[TopicPartition, int] = {}
         self.manifests: dict[TopicPartition, LogManifest] = {}
         self.broker_epoch = NO_EPOCH
         self.changes = 0
-        """How often one of the five above has changed."""
+        """A counter of the changes to the data that the checkpoints and the manifest store."""
         self.requested_changes = 0
-        """How many of the changes the jobs made so far will write."""
+        """The value of `changes` that the checkpoint jobs created so far will cover."""
         self.written_changes = -1
-        """How many of them are on disk."""
+        """The value of `changes` that the checkpoints on disk cover."""
         self.written_first_dirty_offsets: dict[TopicPartition, int] = {}
         """The contents of the cleaner checkpoint on disk. It rarely changes, so most writes can be skipped."""
         self.written_manifest: tuple[int, dict[TopicPartition, LogManifest]] | None = None
         self.is_checkpoint_due = False
-        """Whether a checkpoint failed on a full disk, so that the files are older than the three mappings above."""
+        """Whether a checkpoint failed on a full disk, so that the files on disk are out of date."""
         self.gone: dict[TopicPartition, int] = {}
         """Logs that are no longer here, but may still be in the checkpoint on disk, each with a number of its own. A
         new log of the same name has to wait for a checkpoint without the old one."""
         self.gone_number = 0
-        """The latest of these numbers."""
+        """The sequence number of the log that was last added to `gone`."""
         self.missing: dict[TopicPartition, tuple[int, int | None]] = {}
         """Logs that had records at the clean shutdown and were not found at the start, each with its end offset and its
         checkpointed start."""
         self.missing_after_crash: dict[TopicPartition, int] = {}
-        """The recovery points of such logs after a crash, when the node may have deleted them itself."""
+        """The recovery points of the logs that were not found after a crash.
+
+        The node may have deleted those logs itself.
+        """
 
     @property
     def id(self) -> Uuid | None:
@@ -126,7 +132,7 @@ class LogDirectory:
         self.gone[topic_partition] = self.gone_number
 
     def keep_missing(self, name: TopicPartition) -> None:
-        """Keeps a missing log in the checkpoints, so that the next start and fsck miss it too."""
+        """Keeps a missing log in the checkpoints, so that the next start and fsck also report it as missing."""
         end_offset, start_offset = self.missing[name]
         self._note(self.recovery_points, name, end_offset)
         self._note(self.log_start_offsets, name, start_offset)
@@ -136,8 +142,11 @@ class LogDirectory:
             self.log_is_gone(name)
 
     def forget_gone(self, up_to_number: int) -> None:
-        """Forgets the logs up to this number, because no checkpoint on disk names them any more. This is called on the
-        thread that wrote the checkpoint."""
+        """Removes the entries up to this sequence number from `gone`, because no checkpoint on disk names those logs
+        any more.
+
+        This is called on the thread that wrote the checkpoint.
+        """
         for name, number in list(self.gone.items()):
             if number <= up_to_number and self.gone.get(name) == number:
                 del self.gone[name]
@@ -230,7 +239,10 @@ def _write_offsets(files: Files, directory: LogDirectory, name: str, offsets: di
 
 
 class LoadJob:
-    """Opens a log, or creates it. `run` raises nothing: `LogDirectories.loaded` looks at the outcome."""
+    """A job that opens or creates one log.
+
+    `run` stores any failure instead of raising it, for `LogDirectories.loaded`.
+    """
 
     def __init__(
         self,
@@ -372,7 +384,7 @@ class TreeRemoval:
         self._files = files
         self.path = path
         self.foreign: str | None = None
-        """Why the folder is still there after the job."""
+        """Why the folder could not be removed: a description of the foreign files in it. None if it was removed."""
 
     def __call__(self) -> None:
         try:

@@ -47,7 +47,10 @@ def log_name(topic_partition: TopicPartition) -> str:
 def marked_name(
     topic_partition: TopicPartition, kind: DirectoryKind, unique_id: Uuid, *, are_strays_logs: bool = False
 ) -> str:
-    """With `are_strays_logs`, a stray log gets a name that every Apache Kafka release tolerates."""
+    """Returns the folder name for a deleted, stray or future log.
+
+    With `are_strays_logs`, a stray log gets a name that every Apache Kafka release tolerates.
+    """
     suffix = f"-{topic_partition.partition}.{unique_id.hex()}{kind.value}"
     if kind is DirectoryKind.STRAY and are_strays_logs:
         suffix += _AS_LOG
@@ -57,7 +60,7 @@ def marked_name(
 
 
 def parse_name(name: str) -> DirectoryName | None:
-    """Reads the name of a partition's directory. Returns None if it is not the name of one."""
+    """Parses a partition folder's name into its partition and kind. Returns None for any other name."""
     match = _MARKED_NAME.fullmatch(name)
     if match is not None:
         kind = DirectoryKind(match["kind"] or DirectoryKind.STRAY.value)

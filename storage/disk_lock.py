@@ -16,7 +16,10 @@ _FLOCK: Final = Struct("qqihh") if sys.platform == "darwin" else Struct("hhqqi0q
 _PROCESS_AT, _TYPE_AT = (2, 3) if sys.platform == "darwin" else (4, 0)
 
 _Identity: TypeAlias = tuple[int, int] | None
-"""Device and inode, None of no file. One file may have many names: links, and on most Macs each mix of letter cases."""
+"""A file's device and inode, or None if it does not exist.
+
+Paths cannot identify a file, because of links, and because most Macs ignore letter case.
+"""
 
 
 def _identity(file: str | int) -> _Identity:
@@ -53,8 +56,11 @@ class DiskLock:
 
     @classmethod
     def holder_of(cls, path: str) -> int | None:
-        """Returns the id of the process that holds the lock; 0 if it is one that cannot be seen from here, None if
-        there is none. No process notices, not even one that is about to take the lock."""
+        """Returns the id of the process that holds the lock, 0 if that process is not visible from here, or None if the
+        lock is free.
+
+        The query disturbs no process, not even one that is about to take the lock.
+        """
         if _identity(path) in cls._held:
             return os.getpid()
         try:

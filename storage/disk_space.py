@@ -23,14 +23,20 @@ from storage.failures import DiskFullError
 from storage.files import Files
 
 AUTOMATIC: Final = -1
-"""The reserve is a sixteenth of the disk, and at most AUTOMATIC_BYTES_MAX."""
+"""The setting that sizes the disk reserve automatically: a sixteenth of the disk, and at most AUTOMATIC_BYTES_MAX."""
 AUTOMATIC_BYTES_MAX: Final = 64 << 20
 _UNCHECKED_BYTES: Final = 1 << 29
-"""The allowance where there is no reserve. Python computes faster with integers below 2**30."""
+"""How many bytes may be appended between checks when there is no reserve.
+
+Python is faster with integers below 2**30.
+"""
 
 
 class DiskSpace:
-    """The space of one directory. Any thread may use it: a lost update of `allowance` only delays a measurement."""
+    """Tracks the free space of one log directory, and refuses appends that would use its reserve.
+
+    Any thread may use it: a lost update of `allowance` only delays a measurement.
+    """
 
     __slots__ = (
         "_files",
@@ -49,17 +55,20 @@ class DiskSpace:
         """With a reserve of 0, appends continue until the file system refuses them."""
         self.path = path
         self.allowance = 0 if reserved_bytes else _UNCHECKED_BYTES
-        """How many bytes may be appended before `claim` is due."""
+        """How many more bytes may be appended before `claim` has to measure the free space again."""
         self.free_bytes: int | None = None
-        """As last measured."""
+        """The free bytes at the last measurement, or None if unknown."""
         self.is_full = False
         self.is_low = False
-        """Whether the disk is full, or so nearly that the next batch may be refused. Deletions then do not wait."""
+        """Whether the disk is full, or so nearly full that the next batch may be refused.
+
+        Deletions then skip their delay.
+        """
         self.reserved_bytes = max(reserved_bytes, 0)
         self._files = files
         self._setting = reserved_bytes
         self._refused_bytes = 0
-        """The disk counts as full until the append that was refused first fits."""
+        """The size of the first refused append. The disk counts as full until that many bytes fit."""
         self._lock = threading.Lock()
 
     @property
@@ -67,7 +76,7 @@ class DiskSpace:
         return self._setting != 0
 
     def measure(self) -> tuple[int, int]:
-        """Returns the size of the file system and its free bytes, and update `is_full`. This may block on the disk."""
+        """Returns the file system's total and free bytes, and updates `is_full`. This may block on the disk."""
         total, free = self._files.disk_usage(self.path)
         if self._setting == AUTOMATIC:
             self.reserved_bytes = min(total // 16, AUTOMATIC_BYTES_MAX)
@@ -111,7 +120,10 @@ class DiskSpace:
             )
 
     def maintain(self) -> None:
-        """Measure, and restore the reserve file if there is space for it. This waits for the disk."""
+        """Measures the free space, and restores the reserve file to its size if there is room.
+
+        This blocks on the disk.
+        """
         path = f"{self.path}/{RESERVE_FILE}"
         _, free = self.measure()
         with self._lock:
@@ -122,8 +134,10 @@ class DiskSpace:
                 self._files.allocate(path, wanted)
 
     def release(self, size: int, *, is_essential: bool) -> bool:
-        """Shrink the reserve file by up to `size` bytes, and return whether it shrank. Its last half is kept for
-        essential writes."""
+        """Shrinks the reserve file by up to `size` bytes, and returns whether it shrank.
+
+        Only essential writes get its last half.
+        """
         self.allowance = 0
         self.is_full = self.is_low = self.is_enabled
         with self._lock:

@@ -29,7 +29,10 @@ LONGEST_WINDOW_S: Final = 10.0
 
 
 class DiskTimer:
-    """Threads share it without a lock: each changes or copies a container in one step."""
+    """Measures how long the syncs and blocking writes in one log directory take.
+
+    Threads share it without a lock: each changes or copies a container in one step.
+    """
 
     def __init__(self, path: str, monotonic: Callable[[], float]) -> None:
         self._path = path
@@ -40,10 +43,13 @@ class DiskTimer:
         """When each sync ended, and its duration. A NamedTuple would cost every synced write another call."""
         self._longest = -math.inf, 0.0
         self.oldest_native_sync_s: Callable[[], float] | None = None
-        """Returns the age of the oldest sync that runs outside Python. Its owner also calls `add_sync`."""
+        """A callback that returns the age of the oldest sync running in native code.
+
+        Whoever sets it also calls `add_sync`.
+        """
 
     def time_write(self, write: Callable[[], T]) -> T:
-        """A write may contain syncs. Each of them restarts its time."""
+        """Runs `write`, and tracks how long it has been pending. Each sync nested in it restarts that time."""
         thread = get_ident()
         is_nested = thread in self._started_s
         self._started_s[thread] = self._monotonic()
@@ -71,7 +77,11 @@ class DiskTimer:
         return duration_s if now_s - ended_s < LONGEST_WINDOW_S else 0.0
 
     def describe(self, responsive_s: float) -> DiskHealth:
-        """Ages are at most `responsive_s`, because a call may only seem to hang while the process does not run."""
+        """Returns the disk's current latency figures.
+
+        The age of a pending call is capped at `responsive_s`, because a call only seems to hang while the process is
+        paused.
+        """
         started, syncs = self._started_s.copy(), self._syncs.copy()
         now_s = self._monotonic()
         native_s = 0.0 if self.oldest_native_sync_s is None else self.oldest_native_sync_s()
@@ -95,7 +105,10 @@ def with_timers(files: Files, timers: Mapping[str, DiskTimer]) -> Files:
 
 
 def unwrap_timed_file(file: File | None) -> tuple[DiskFile, DiskTimer] | None:
-    """Returns the parts of a file whose `sync` is one timed system call. Any other file may do something else."""
+    """Returns the `DiskFile` and timer inside a timed file, whose `sync` is just one timed system call.
+
+    Returns None for any other kind of file, whose `sync` may do more.
+    """
     timed: object = file
     if type(timed) is _TimedFile and type(timed.file) is DiskFile:
         return timed.file, timed.timer

@@ -21,7 +21,10 @@ UNREADABLE: Final = frozenset({errno.EIO, errno.EBADMSG, errno.ENODATA})
 
 
 class TransientStorageError(StorageError):
-    """The operation left no trace and the directory is sound."""
+    """A storage operation failed without changing anything.
+
+    It may succeed later, and the log directory stays online.
+    """
 
 
 class DiskFullError(TransientStorageError):
@@ -40,7 +43,7 @@ class CorruptLogError(StorageError):
 
 
 class UnrecoveredLogError(CorruptLogError):
-    """One log has intact data that recovery could not bring to the disk. The next start has to recover it again."""
+    """Recovery could not sync a log's intact data to the disk. The next start has to recover the log again."""
 
 
 class ForeignFolderError(TransientStorageError):

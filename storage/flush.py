@@ -36,7 +36,7 @@ T = TypeVar("T")
 
 
 class FlushJob:
-    """The part of a flush that waits for the disk."""
+    """The blocking part of a log's flush: syncs its files on an executor thread."""
 
     def __init__(
         self,
@@ -54,9 +54,9 @@ class FlushJob:
         sync_topic_id: bool,
         unchecked: RewrittenData | None,
     ) -> None:
-        """Each of `segments` comes with whether it is sealed."""
+        """`segments` holds pairs of a segment and whether it is sealed."""
         self.offset = offset
-        """Everything below this is on disk after `run`."""
+        """The offset below which the log is on disk once `run` has finished."""
         self._files = files
         self._directory = directory
         self._log_dir = log_dir
@@ -78,7 +78,7 @@ class FlushJob:
         return not (syncs_names or self._sync_topic_id or self._snapshots or self._unchecked or self.sealed)
 
     def only_file(self) -> File | None:
-        """Returns the open file, if one `sync` of it does the same as `run`."""
+        """Returns the open segment file if syncing that file is all that this job has to do, and otherwise None."""
         if len(self._segments) != 1 or self._sync_removals or not self.only_syncs_batches:
             return None
         segment, is_sealed = self._segments[0]
@@ -92,13 +92,12 @@ class FlushJob:
         return [segment for segment, is_sealed in self._segments if is_sealed and segment not in self._left_out]
 
     def leave_out(self, segments: Iterable[Segment]) -> None:
-        """Leaves the index files of these segments to the owner from now on. If the job is just writing one, this waits
-        for it."""
+        """Stops this job from writing the index files of these segments. Waits if the job is writing one right now."""
         with self._writing:
             self._left_out.update(segments)
 
     def leave_out_epochs(self) -> None:
-        """Like `leave_out`, for the file of the leader epochs. This may wait for a sync."""
+        """Stops this job from writing the leader epoch checkpoint. This may wait for a sync in progress."""
         with self._writing_epochs:
             self._leader_epochs = None
 
@@ -153,7 +152,9 @@ class FlushJob:
 
     @contextmanager
     def _rewriting(self) -> Iterator[None]:
-        """The next flush writes these files again from memory, so a full disk loses nothing here."""
+        """Turns a full disk into a transient error, around writes of files that the next flush can write again from
+        memory.
+        """
         try:
             yield
         except OSError as e:
@@ -180,11 +181,11 @@ class UnsyncedChanges:
         self.rolled_segments: list[Segment] = []
         """Segments that were rolled since the last flush; their batches may have been synced before."""
         self.names_changed = not are_names_synced
-        """Whether the directory has got new files."""
+        """Whether files were created in the log's folder since it was last synced."""
         self.names_removed = False
-        """Whether a truncation has removed files, in whose place others may come."""
+        """Whether a truncation has removed files since the folder was last synced. New files may reuse their names."""
         self.is_parent_synced = is_parent_synced
-        """Whether the directory's own name is on disk."""
+        """Whether the log folder's entry in its log directory has been synced."""
         self.unchecked: RewrittenData | None = None
         """The recovered data that has not been read back from the disk yet."""
         self._is_topic_id_synced = is_topic_id_synced
@@ -232,7 +233,7 @@ class UnsyncedChanges:
     def _find_unsynced(
         self, segments: Sequence[Segment], recovery_point: int, offset: int
     ) -> list[tuple[Segment, bool]]:
-        """Returns each segment with whether it is sealed."""
+        """Returns the segments that a flush up to `offset` has to sync, each with whether it is sealed."""
         active = segments[-1]
         if active.base_offset <= recovery_point < offset and not self.rolled_segments:
             return [(active, False)]  # The fast path of synced writes.
@@ -242,8 +243,10 @@ class UnsyncedChanges:
         return [(segment, segment is not active) for segment in (*rolled, *unsynced)]
 
     def end_flush(self, job: FlushJob, segments: Sequence[Segment]) -> int | None:
-        """Takes back a job that has run without an error. Returns the offset below which everything is on disk now;
-        None if the job was discarded meanwhile."""
+        """Completes a flush whose job has succeeded.
+
+        Returns the offset below which everything is on disk now; None if the job was discarded meanwhile.
+        """
         if job is not self._job:
             return None
         self._job = None
@@ -318,7 +321,7 @@ class UnsyncedChanges:
 
 
 def _is_among(segment: Segment, segments: Sequence[Segment]) -> bool:
-    """Like `in`, by binary search."""
+    """Whether the segment is in the sorted `segments`, by binary search."""
     return bool(segments) and segments[floor_of(segments, segment.base_offset)] is segment
 
 
@@ -327,8 +330,9 @@ def _sync_batches(segment: Segment) -> None:
 
 
 def _unless_gone(step: Callable[[T], None], argument: T) -> None:
-    """Does the step, unless the owner has deleted the file, or the whole log, since it made the job: then there is
-    nothing to sync."""
+    """Calls `step`, ignoring FileNotFoundError: a file or log that was deleted after the job was created needs no
+    sync.
+    """
     try:
         step(argument)
     except FileNotFoundError:

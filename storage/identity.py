@@ -19,7 +19,7 @@ from storage.files import Files, ReadableFiles
 
 
 class DirectoryError(Exception):
-    """The directories cannot be used as they are; the text is for the operator."""
+    """The log directories cannot be used as they are. The message is written for the operator."""
 
 
 def verify_identity(found: Mapping[str, MetaProperties | None], cluster_id: str | None, node_id: int) -> str:
@@ -84,7 +84,10 @@ def is_returnable(files: ReadableFiles, path: str) -> bool:
 
 
 def keep_for_good(files: Files, path: str) -> None:
-    """Makes the node's identity the only one. The ZooKeeper-era file is kept under another name."""
+    """Completes a directory's migration from ZooKeeper, by making its KRaft identity the only `meta.properties`.
+
+    The ZooKeeper-era file is kept under another name.
+    """
     current = f"{path}/{checkpoints.META_PROPERTIES}"
     beside = f"{path}/{MIGRATED_META_PROPERTIES}"
     found = _read(files, current)

@@ -33,7 +33,7 @@ class LeaderEpochs:
         self._changes = 0
         self._snapshot: tuple[int, Sequence[tuple[int, int]]] = (-1, ())
         self.latest: int = UNDEFINED_EPOCH
-        """The last epoch, or -1 if there is none. Every append compares its own with it."""
+        """The latest leader epoch, or -1 if there is none. Every append compares its own epoch with this value."""
         for epoch, start_offset in entries:
             self.assign(epoch, start_offset)
         self.dirty: bool = False
@@ -43,7 +43,10 @@ class LeaderEpochs:
         return [EpochEntry(*entry) for entry in zip(self._epochs, self._start_offsets, strict=True)]
 
     def snapshot(self) -> Sequence[tuple[int, int]]:
-        """Like `entries`, but built only once after each change, and safe while another thread makes one."""
+        """Returns the (epoch, start offset) pairs.
+
+        The list is cached until the next change, and may be requested while another thread makes a change.
+        """
         changes = self._changes
         built_at, entries = self._snapshot
         if built_at != changes:
@@ -52,7 +55,7 @@ class LeaderEpochs:
         return entries
 
     def copy_range(self, start_offset: int, end_offset: int) -> LeaderEpochs:
-        """Returns a copy of the epochs of these offsets, and of the one before and after. Safe on any thread."""
+        """Returns a copy of the epochs that cover an offset range, plus one epoch on each side. Safe on any thread."""
         entries = self.snapshot()
         first, stop = (bisect_right(entries, offset, key=itemgetter(1)) for offset in (start_offset, end_offset))
         return LeaderEpochs(EpochEntry(*each) for each in entries[max(first - 2, 0) : stop + 1])
@@ -74,7 +77,7 @@ class LeaderEpochs:
         return True
 
     def lower_start(self, epoch: int, offset: int) -> None:
-        """Lets the next epoch begin at the offset already, if it is this one."""
+        """Moves the start of `epoch` back to `offset`, if `epoch` is the first epoch that begins after that offset."""
         slot = bisect_right(self._start_offsets, offset)
         if 0 < slot < len(self._epochs) and self._epochs[slot] == epoch and self._start_offsets[slot - 1] < offset:
             self._start_offsets[slot] = offset
@@ -94,7 +97,7 @@ class LeaderEpochs:
         return OffsetAndEpoch(self._start_offsets[slot], epochs[slot - 1] if slot else epoch)
 
     def contradict(self, offset: int, epoch: int) -> bool:
-        """Whether the offset is known to be in another epoch."""
+        """Whether the cache assigns the offset to a leader epoch other than `epoch`."""
         return self.epoch_for_offset(offset) not in (None, epoch)
 
     def epoch_for_offset(self, offset: int) -> int | None:
@@ -109,7 +112,9 @@ class LeaderEpochs:
             self._on_change()
 
     def truncate_from_start(self, start_offset: int) -> None:
-        """Forgets epochs that ended before the new start; the one it falls into starts there now."""
+        """Drops the epochs that end before the new log start offset, and moves the start of the epoch that contains
+        it up to it.
+        """
         slot = bisect_right(self._start_offsets, start_offset) - 1
         if slot < 0 or (slot == 0 and self._start_offsets[0] == start_offset):
             return

@@ -61,18 +61,22 @@ def leftovers_among(files: ReadableFiles, directory: str, names: Iterable[str]) 
 
 
 def finished_among(leftovers: Sequence[str]) -> list[str]:
-    """Returns the finished files, which will replace others. The other leftovers are discarded."""
+    """Returns the `.swap` files whose replacement was complete, and which will replace old segments.
+
+    All other leftovers are discarded.
+    """
     cleaned_from = min((int(name[:20]) for name in leftovers if name.endswith(CLEANED)), default=_OFFSET_MAX)
     # A swap at or after a .cleaned file is not whole, or belongs to a split that is not.
     return [name for name in leftovers if name.endswith(SWAP) and int(name[:20]) < cleaned_from]
 
 
 def find_short_swaps(files: ReadableFiles, directory: str, finished: Sequence[str]) -> list[str]:
-    """Returns the files of the swaps that end before the intact segment whose name they would take.
+    """Returns the files of each `.swap` segment that ends earlier than the intact segment that it would replace.
 
     A second copy of a running node can leave such a swap beside a segment into which compaction has since merged newer
     records. If the swap is from a crash instead, all of its records are still in that segment. So discarding it loses
-    nothing in either case."""
+    nothing in either case.
+    """
     short = {name[:20] for name in finished if name.endswith(LOG + SWAP) and _is_short(files, directory, name)}
     return [name for name in finished if name[:20] in short]
 
@@ -152,7 +156,8 @@ def _finish_swap(files: Files, directory: str, swapped: Sequence[str]) -> None:
 
 
 def replaced_by(files: ReadableFiles, directory: str, swapped: Sequence[str], names: Iterable[str]) -> list[str]:
-    """Returns the names that the finished files replace: for each swap, all from its first offset to its last.
+    """Returns the names of the old files that the `.swap` files replace: for each swap, all from its first offset to
+    its last.
 
     Raises CorruptLogError if a finished file is damaged.
     """
@@ -236,7 +241,10 @@ def _pieces(source: File, base_offset: int, path: str) -> list[tuple[int, int, i
 
 
 def copy_range(files: Files, source: File, path: str, start: int, end: int, *, first: int = 0) -> None:
-    """Writes these bytes of the source into a new file, and syncs it. It begins with those from `first` on."""
+    """Copies the bytes from `start` to `end` of `source` into a new file, and syncs it.
+
+    The bytes from position `first` on are copied first.
+    """
     target = files.open(path, exclusive=True)
     for position in sorted(range(start, end, COPIED_BYTES), key=lambda each: each + COPIED_BYTES <= first):
         target.pwritev([read_range(source, min(COPIED_BYTES, end - position), position)], position - start)

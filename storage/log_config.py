@@ -39,16 +39,19 @@ class LogConfig(msgspec.Struct, frozen=True, kw_only=True):
     is_copy_disabled: bool = False
     copy_lag_bytes: int = -1
     copy_lag_ms: int = 0
-    """A closed segment is copied once either lag is reached; -1 never is."""
+    """The age at which a closed segment is copied to remote storage, unless `copy_lag_bytes` is reached first.
+
+    Either is disabled by -1.
+    """
     delete_retention_ms: int = 86_400_000
     min_compaction_lag_ms: int = 0
     max_compaction_lag_ms: int = UNLIMITED
     min_cleanable_dirty_ratio: float = 0.5
     max_message_bytes: int = 1_048_588
     producer_id_expiration_ms: int = 86_400_000
-    """producer.id.expiration.ms, the broker's."""
+    """The broker's producer.id.expiration.ms."""
     transaction_verification_enabled: bool = True
-    """transaction.partition.verification.enable, the broker's."""
+    """The broker's transaction.partition.verification.enable."""
 
     @property
     def is_start_frozen(self) -> bool:
@@ -66,6 +69,8 @@ class LogConfig(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def time_index_entries_max(self) -> int:
-        """One entry less than fits, because the last place is for the entry that is written when the segment is
-        rolled."""
+        """The most entries in a time index before the segment rolls.
+
+        One slot is reserved for the entry that the roll writes.
+        """
         return self.segment_index_bytes // 12 - 1

@@ -28,7 +28,7 @@ _LOG_FILE: Final = re.compile(
     r"|leader-epoch-checkpoint|remote_log_snapshot)(\.(deleted|cleaned|swap|tmp))*",
     re.ASCII,
 )
-"""A restore writes `.download`, and Kafka 3 wrote `remote_log_snapshot`."""
+"""Matches the names of a log's own files. A restore writes `.download`, and Kafka 3 wrote `remote_log_snapshot`."""
 _SYSTEM_FILE: Final = re.compile(
     r"\.DS_Store|Thumbs\.db|desktop\.ini|\.(nfs|fuse_hidden)[0-9a-f]+|\._(" + _LOG_FILE.pattern + ")", re.ASCII
 )
@@ -44,7 +44,10 @@ def foreign_names(names: Iterable[str]) -> list[str]:
 
 
 def describe_foreign(files: ReadableFiles, path: str) -> str | None:
-    """Returns why the folder is foreign, or None if it is empty, a log, or no folder."""
+    """Returns why a folder seems to be a user's rather than a log's.
+
+    Returns None for a log, an empty folder, or a missing one.
+    """
     if not files.is_dir(path):
         return None
     try:

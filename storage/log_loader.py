@@ -77,7 +77,7 @@ class LoadedLog(NamedTuple):
     replay_offset: int | None
     unconfirmed_tail: UnconfirmedTail | None
     unchecked: RewrittenData | None
-    """The data that the first flush has to read back."""
+    """The data that recovery has rewritten, and that the first flush must read back from the disk."""
 
 
 class LogLoader:
@@ -464,8 +464,12 @@ class LogLoader:
             self._rewritten.rewrite_small_file(self._producer_state.snapshots.path(self._rewrite_from))
 
     def _sync_roll_at(self, recovery_point: int, segments: list[Segment]) -> None:
-        """The next manifest lists the segment that ends at the recovery point as closed. If the process died between
-        its roll and the next flush, a power failure could still lose the name of its successor."""
+        """Syncs the log's folder if a segment begins at the recovery point, and the manifest does not know of that roll
+        yet.
+
+        The next manifest lists the segment that ends there as closed. If the process died between the roll and the next
+        flush, a power failure could still lose the name of the new segment.
+        """
         rolled = {each.base_offset for each, following in pairwise(segments) if following.base_offset == recovery_point}
         if self._is_partition and rolled - dict(self._manifest.sizes).keys():
             self._files.sync_dir(self._directory)
@@ -510,8 +514,10 @@ class LogLoader:
     def _load_producers(
         self, segments: list[Segment], log_start_offset: int, end_offset: int, active_offset: int
     ) -> None:
-        """Brings the producer state to `end_offset`, from the latest snapshot and the batches behind it. Those before
-        `active_offset` are in closed segments."""
+        """Rebuilds the producer state up to `end_offset`, from the latest snapshot and the batches after it.
+
+        `active_offset` is where the closed segments end.
+        """
         state = self._producer_state
         state.truncate_and_reload(log_start_offset, end_offset, self._now_ms)
         if state.map_end_offset < end_offset:
@@ -521,14 +527,14 @@ class LogLoader:
         self._snapshot_producers()
 
     def _restore_activity(self, offset: int, entries: list[ProducerStateEntry], end_offset: int) -> None:
-        """Takes the producers' times from the snapshot that the scan has made obsolete."""
+        """Restores the producers' last activity times from the snapshot at `offset`, which was read before recovery."""
         if offset > end_offset:
             self._files.sync_dir(self._directory)  # It is deleted, and must not return after a power failure.
         elif all(each is None for each in self._replay_offsets):
             self._producer_state.restore_activity(entries, offset, self._now_ms)
 
     def _snapshot_producers(self) -> None:
-        """A snapshot only shortens the next start, so a full disk is no reason to fail this one."""
+        """Writes a producer snapshot, ignoring a full disk: the snapshot only shortens the next start."""
         try:
             self._producer_state.take_snapshot(sync=False)
         except OSError as e:
@@ -537,7 +543,7 @@ class LogLoader:
 
 
 def _end_of(segment: Segment, position: int) -> tuple[int, int]:
-    """Returns the next offset, and where the last whole batch ends."""
+    """Returns the offset and the file position after the segment's last whole batch, scanning from `position`."""
     return end_of_batches(segment.file(), position, segment.size, segment.base_offset)
 
 

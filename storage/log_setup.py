@@ -40,7 +40,10 @@ def topic_id_path(directory: str) -> str:
 
 
 def ensure_topic_id(files: Files, directory: str, topic_id: Uuid | None) -> Uuid | None:
-    """Returns what partition.metadata says. If there is no such file, writes `topic_id` to it and returns that."""
+    """Returns the topic id in `partition.metadata`, writing `topic_id` there first if the file is missing or torn.
+
+    Raises ApiError(INCONSISTENT_TOPIC_ID) if the file has a different id.
+    """
     path = topic_id_path(directory)
     try:
         data = read_whole_file(files, path)
@@ -62,7 +65,10 @@ def ensure_topic_id(files: Files, directory: str, topic_id: Uuid | None) -> Uuid
 
 
 def is_damaged_topic_id(found: Uuid, expected: Uuid) -> bool:
-    """Whether the ids differ in one character of partition.metadata. Random ids never do, so the file is damaged."""
+    """Whether two topic ids differ in exactly one character.
+
+    Random ids never do, so `partition.metadata` is then damaged.
+    """
     return sum(a != b for a, b in zip(uuid_to_string(found), uuid_to_string(expected), strict=True)) == 1
 
 

@@ -65,8 +65,11 @@ class LogSlice:
             raise self._on_read_error(e) from e
 
     def size_with_first_record(self, offset: int, *, wait: bool) -> int | None:
-        """Returns the bytes up to the end of the first whole batch that surely has a record at or after the offset, or
-        None without such a batch. Without `wait`, BlockingIOError is raised instead of waiting for the disk."""
+        """Returns the size of the slice's prefix through the first whole batch that certainly has a record at or after
+        `offset`, or None if there is no such batch.
+
+        Without `wait`, BlockingIOError is raised instead of waiting for the disk.
+        """
         if self.file is None:
             return None
         try:
@@ -78,7 +81,11 @@ class LogSlice:
         return None if end is None else end - self.position
 
     def _on_read_error(self, error: OSError) -> StorageError:
-        """Leaves it to the segment's check whether a sector has failed, or the whole disk."""
+        """Converts a read error into a StorageError.
+
+        For a possible bad sector, it requests a check of the segment and returns a transient error; the check then
+        decides whether the whole disk has failed.
+        """
         if error.errno not in UNREADABLE or self.suspect is None:
             return storage_error(self.directory, error, "reading a segment")
         segment = self.segments[self.number]

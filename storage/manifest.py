@@ -33,33 +33,41 @@ _CRC_BYTES: Final = 4
 
 
 class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """Segments are given by base offset. A later release may only append fields, with defaults."""
+    """The manifest's entry for one log: its synced segments, its start offset and its known damage.
+
+    Segments are given by base offset. A later release may only append fields, with defaults.
+    """
 
     topic_id: Uuid | None = None
     start_offset: int = 0
-    """As in the checkpoint: 0 if the first segment implies it."""
+    """The log start offset, as in the checkpoint: 0 if the first segment implies it."""
     segments: tuple[int, ...] = ()
     with_aborts: tuple[int, ...] = ()
     with_holes: tuple[int, ...] = ()
     without_end: tuple[int, ...] = ()
-    """The segments with a hole that their bytes do not show."""
+    """The segments that have lost their end, which their remaining bytes do not show."""
     replay_offset: int | None = None
     is_being_merged: bool = False
-    """See `Log` and `DamageState` for these two."""
+    """Whether a repair was merging another replica's batches into the log (`DamageState.is_being_merged`)."""
     epochs_checksum: int | None = None
-    """Of the leader epochs when the log was closed."""
+    """The checksum of the leader epochs when the log was closed; None if it was still open."""
     sizes: tuple[tuple[int, int], ...] = ()
     """The closed and synced segments, each with its size in bytes."""
     unconfirmed_tail: UnconfirmedTail | None = None
     lost_start: LostStart | None = None
     producers_gap_end: int = 0
     confirmed_producers: Mapping[int, int] = {}
-    """See `ProducerState.gap_end` and `ProducerState.confirmed_offsets` for these two."""
+    """The stored `ProducerState.confirmed_offsets`: the offset of each producer's confirmed latest batch, by
+    producer id.
+    """
     tombstones_due_ms: int | None = None
-    """See `Log`."""
+    """When the last tombstone in the compacted part of the log expires; 0 if there is none, and None if unknown."""
 
     def without_deleted(self, names: Collection[str]) -> LogManifest:
-        """Drops the segments that the node itself was deleting or replacing. `names` are those in the log's folder."""
+        """Returns the manifest without the segments that the node itself was deleting or replacing.
+
+        `names` lists the log's folder.
+        """
         is_swapping = any(name.endswith(SWAP) for name in names)
         replaced = {name.partition(".")[0] + LOG for name in names if name.endswith(REPLACED)}
 
@@ -80,7 +88,10 @@ class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 def read_manifest(files: ReadableFiles, directory: str) -> tuple[int, dict[TopicPartition, LogManifest]]:
-    """Returns the broker epoch, and the logs."""
+    """Reads a log directory's manifest, and returns its broker epoch and each log's entry.
+
+    A missing or damaged file counts as empty.
+    """
     path = f"{directory}/{SEGMENT_MANIFEST}"
     if not files.exists(path):
         return NO_EPOCH, {}
@@ -93,7 +104,10 @@ def read_manifest(files: ReadableFiles, directory: str) -> tuple[int, dict[Topic
 
 
 def write_manifest(files: Files, directory: str, broker_epoch: int, logs: Mapping[TopicPartition, LogManifest]) -> None:
-    """A manifest that cannot be replaced is removed, because a stale one would report losses."""
+    """Writes a log directory's manifest.
+
+    If that fails, it removes the old one, because a stale manifest would report false losses.
+    """
     path = f"{directory}/{SEGMENT_MANIFEST}"
     if logs:
         body = msgspec.msgpack.encode((broker_epoch, logs))
@@ -107,7 +121,7 @@ def write_manifest(files: Files, directory: str, broker_epoch: int, logs: Mappin
 
 
 def forget_logs(files: Files, directory: str, names: Iterable[TopicPartition]) -> None:
-    """For tools that change the logs of a stopped node."""
+    """Removes these logs from a directory's manifest. Tools call this when they change the logs of a stopped node."""
     broker_epoch, logs = read_manifest(files, directory)
     if [logs.pop(name) for name in names if name in logs]:
         write_manifest(files, directory, broker_epoch, logs)

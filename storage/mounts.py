@@ -1,4 +1,4 @@
-"""Identifies the page cache behind a file. While that identity stays, unsynced writes have not been lost."""
+"""Identifies the page cache behind a file. As long as that id is unchanged, no unsynced writes have been lost."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Final
 _AT_FDCWD: Final = -100
 _STATX_MNT_ID_UNIQUE: Final = 0x4000
 _STATX: Final = struct.Struct("=I140xQ104x")
-"""stx_mask and stx_mnt_id."""
+"""The layout of `struct statx`, reduced to stx_mask and stx_mnt_id."""
 
 
 def page_cache_id(path: str) -> str | None:
@@ -32,8 +32,11 @@ def is_other_file(first_id: str | None, second_id: str | None) -> bool:
 
 
 def _superblock_id(device: int) -> str | None:
-    """Each mount of ext4 or XFS creates a sysfs folder with a new inode number. Unlike a mount id, it outlasts the
-    bind mounts that containers and systemd make for each start."""
+    """Returns an id of the device's current ext4 or XFS mount, or None for other file systems.
+
+    Each such mount creates a sysfs folder with a new inode number. Unlike a mount id, that number outlasts the bind
+    mounts that containers and systemd make for each start.
+    """
     for kind in ("ext4", "xfs"):
         with suppress(OSError):
             name = os.path.basename(os.readlink(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}"))
@@ -42,7 +45,9 @@ def _superblock_id(device: int) -> str | None:
 
 
 def _unique_mount_id(path: str) -> str | None:
-    """Needs Linux 6.8. The ids in /proc/self/mountinfo are reused, and prove nothing."""
+    """Returns the path's unique mount id, or None before Linux 6.8. The ids in /proc/self/mountinfo are reused, and
+    prove nothing.
+    """
     try:
         import ctypes  # Most nodes never need it.
 

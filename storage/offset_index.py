@@ -25,7 +25,7 @@ RELATIVE_OFFSET_MAX: Final = 2**31 - 1
 
 
 class CorruptIndexError(Exception):
-    """The bytes cannot be an index of this segment; it has to be rebuilt from the log."""
+    """An index file is not valid for its segment, and has to be rebuilt from the log."""
 
 
 class OffsetIndex:
@@ -93,7 +93,10 @@ class OffsetIndex:
         return self.positions[slot - 1] if slot else 0
 
     def lookup_earlier(self, offset: int) -> int:
-        """Like `lookup`, but one entry earlier. The entries ascend, so this is safe even if one of them is damaged."""
+        """Returns the position to start reading at for `offset`, one index entry earlier than `lookup`.
+
+        This is safe even if one entry is damaged.
+        """
         slot = bisect_right(self.relative_offsets, offset - self.base_offset)
         return self.positions[slot - 2] if slot > 1 else 0
 

@@ -38,7 +38,9 @@ class OpenSegments:
         self._segments_max = segments_max
         self._on_scarce: Callable[[int], None] | None = None
         self.aborts_version = object()
-        """Replaced whenever a segment gains its first aborted transaction, so that logs can cache which have some."""
+        """A token that is replaced whenever a segment gains its first aborted transaction, so that logs can cache
+        which segments have any.
+        """
         self.is_given_up = False
         """Whether the node is stopping during startup. Log recovery can then be aborted, because the next start repeats
         it."""
@@ -54,8 +56,10 @@ class OpenSegments:
 
     @property
     def is_scarce(self) -> bool:
-        """Whether files are closed to open others. A reader that keeps a file open for longer, until a client has taken
-        its data for example, keeps one too many then."""
+        """Whether the limit on open files is reached, so that opening one closes another.
+
+        A reader that then keeps a file open, for example until a client has received its data, exceeds the limit.
+        """
         return len(self._active) >= self._active_max or len(self._segments) >= self._segments_max < SEALED_MAX
 
     def opened_active(self, segment: Reopenable) -> None:
@@ -68,7 +72,7 @@ class OpenSegments:
             self._close_active()
 
     def make_room(self) -> bool:
-        """Closes some descriptors, because the process has none left. Returns False if there is none to give."""
+        """Closes some segment files, because the process has run out of descriptors. Returns False if none was open."""
         count = len(self._segments) + len(self._active)
         for _ in range(MADE_ROOM):
             self._release_oldest()
@@ -93,7 +97,7 @@ class OpenSegments:
             self._release_oldest()
 
     def forget(self, segment: Releasable) -> None:
-        """Leaves the segment alone from now on, because it is deleted or has become active."""
+        """Stops tracking a segment's open file, because the segment was deleted or has become active."""
         self._segments.pop(segment, None)
         self._active.pop(segment, None)  # type: ignore[call-overload]
 

@@ -1,4 +1,4 @@
-"""Creates files and folders. Those that root creates get the owner of their folder.
+"""Creates files and folders so that, when running as root, they get the owner of their parent folder.
 
 People run `restore`, `format`, `fsck` and even `serve` with sudo, and the service's user could not open the files
 afterwards. Each file gets its owner as it is created, so an interrupted command leaves usable files too.
@@ -22,7 +22,7 @@ _FIXED_OWNERS: Final = frozenset({errno.EPERM, errno.EACCES, errno.EINVAL, errno
 
 
 def open_file(path: str, flags: int) -> int:
-    """Like `os.open`."""
+    """Opens a file like `os.open`. A file that root creates gets the owner of its folder."""
     if flags & os.O_CREAT and _needs_other_owner(path):
         with suppress(FileExistsError), _open_parent(path) as parent:
             descriptor = os.open(os.path.basename(path), flags | os.O_EXCL, _MODE, dir_fd=parent)
@@ -36,7 +36,7 @@ def open_file(path: str, flags: int) -> int:
 
 
 def make_dirs(path: str, mode: int = 0o777) -> None:
-    """Like `os.makedirs` with `exist_ok`."""
+    """Creates a folder and its parents, unless they exist. A folder that root creates gets the owner of its parent."""
     path = path.rstrip("/") or path
     above, name = os.path.split(path)
     if above and not os.path.exists(above):

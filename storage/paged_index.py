@@ -30,10 +30,13 @@ from storage.open_segments import OpenSegments
 from storage.time_index import TimeIndex
 
 TAIL_ENTRIES: Final = 128
-"""By default these cover at least the last 512 KiB of a segment."""
+"""How many of the latest index entries stay in memory. By default they cover at least the last 512 KiB of a segment."""
 PAGE_ENTRIES: Final = 256
 SPILL_ENTRIES: Final = 1024
-"""These fill whole pages of the page cache in both files. To write a part of a page, the kernel would read it first."""
+"""How many index entries are written to the file at a time.
+
+They fill whole pages in both index files; to write part of a page, the kernel would read it first.
+"""
 _OVERLAP: Final = 2
 """A page is read with this many entries of its neighbours. Lookups may need two entries at or below their key."""
 
@@ -65,10 +68,10 @@ class PagedIndex(Generic[Entries]):
     _OFFSET_COLUMN: ClassVar[int]
 
     def __init__(self, segment: IndexedSegment, entries: Entries) -> None:
-        """`entries` are all that the index has. The file counts as out of date."""
+        """Creates an index with all of its `entries` in memory. The file counts as out of date."""
         self._segment_reference = weakref.ref(segment)  # A cycle would keep the segment's files open.
         self.tail: Entries = entries
-        """The owner appends here."""
+        """The latest entries, which are in memory. The log's owner appends to them."""
         self._tail_part: _Part[Entries] = _Part(0, entries)
         self._written = 0
         self._page: _Part[Entries] | None = None
@@ -96,7 +99,10 @@ class PagedIndex(Generic[Entries]):
         raise NotImplementedError
 
     def load_tail(self) -> Self:
-        """Replaces the entries with those of the file. Raises CorruptIndexError if its end cannot be right."""
+        """Loads the last entries from the index file, replacing those in memory.
+
+        Raises CorruptIndexError if they are invalid.
+        """
         file, entry_bytes = self._open(), self.tail.ENTRY.size
         size = file.size()
         if size % entry_bytes:
@@ -142,8 +148,10 @@ class PagedIndex(Generic[Entries]):
         return bytes(data)
 
     def _find_part(self, column: int, key: int, wait: bool) -> _Part[Entries]:
-        """Returns entries in which a search for the key has the same result as in all of them. Without `wait`, this
-        raises BlockingIOError instead of waiting for the disk."""
+        """Returns the part of the index, either the in-memory tail or a page of the file, in which to search for `key`.
+
+        Without `wait`, this raises BlockingIOError instead of waiting for the disk.
+        """
         part = self._tail_part
         if not part.start or part.entries.column(column)[_OVERLAP - 1] <= key:
             return part
@@ -224,7 +232,10 @@ class PagedIndex(Generic[Entries]):
         self._drop_written(len(self))
 
     def _write_end(self, first: int, entries: Entries) -> File:
-        """If somebody has deleted the file, the new one begins with zeros, which searches take for damage."""
+        """Writes entries to the index file from entry number `first` on.
+
+        If the file was deleted, the new one begins with zeros, which searches treat as damage.
+        """
         file = self._removed_file or self._segment.files.open(self._segment.path(self.SUFFIX), create=True)
         position = first * entries.ENTRY.size
         if not position and file.size():
@@ -242,14 +253,20 @@ class PagedIndex(Generic[Entries]):
             self._set_tail(start + dropped, entries.part(dropped, len(entries)))
 
     def remove_file(self) -> None:
-        """Removes the file's name. Its entries stay available through a descriptor, until `write` makes a new one."""
+        """Unlinks the index file.
+
+        Its entries stay readable through an open descriptor until `write` creates a new file.
+        """
         if self._tail_part.start:
             self._removed_file = self._open()
         self._segment.files.remove(self._segment.path(self.SUFFIX))
 
 
 class PagedOffsetIndex(PagedIndex[OffsetIndex]):
-    """The lookups are those of `OffsetIndex`. Fetches do them on the event loop, so the file stays open."""
+    """A segment's offset index, searched in its file.
+
+    The file stays open, because fetches search it on the event loop.
+    """
 
     __slots__ = ("_file", "_open_segments")
 
@@ -297,7 +314,7 @@ class PagedOffsetIndex(PagedIndex[OffsetIndex]):
 
 
 class PagedTimeIndex(PagedIndex[TimeIndex]):
-    """Lookups by time run on executors, so each opens the file."""
+    """A segment's time index, searched in its file. Lookups run on executors, so each one opens the file."""
 
     __slots__ = ()
 

@@ -99,7 +99,7 @@ def snapshot_offsets(names: Iterable[str]) -> list[int]:
 
 
 class ProducerSnapshots:
-    """The snapshot files of one log directory, known by their offsets in ascending order."""
+    """The producer snapshot files in one log's folder. `offsets` lists them in ascending order."""
 
     def __init__(self, files: Files, directory: str, *, is_new: bool = False) -> None:
         self._files = files
@@ -126,14 +126,17 @@ class ProducerSnapshots:
         return self.offsets[0] if self.offsets else None
 
     def read(self, offset: int, keep: Callable[[ProducerStateEntry], bool] | None = None) -> list[ProducerStateEntry]:
-        """Entries that `keep` refuses are dropped one by one, so that they never take memory together."""
+        """Reads the producer snapshot at `offset`.
+
+        Entries that `keep` rejects are dropped during decoding, to save memory.
+        """
         return decode_snapshot(read_whole_file(self._files, self.path(offset)), keep)
 
     def modified_ms(self, offset: int) -> int:
         return self._files.modified_ms(self.path(offset))
 
     def read_latest_after(self, offset: int) -> tuple[int, list[ProducerStateEntry]] | None:
-        """Returns the offset and the entries of the latest snapshot, if it lies behind `offset` and can be read."""
+        """Returns the offset and the entries of the latest snapshot, if it lies after `offset` and can be read."""
         latest = self.latest
         if latest is None or latest <= offset:
             return None
@@ -143,8 +146,10 @@ class ProducerSnapshots:
             return None
 
     def write(self, offset: int, entries: Iterable[ProducerStateEntry], *, sync: bool) -> str:
-        """Writes a snapshot, and returns its path. A crash may tear the file as long as it is not synced, and its
-        checksum tells."""
+        """Writes a producer snapshot, and returns its path.
+
+        A crash can tear an unsynced file, which its checksum then reveals.
+        """
         path = self.path(offset)
         entries = list(entries)
         self._files.write_bytes(path, encode_snapshot(entries), sync=sync)

@@ -24,7 +24,10 @@ def checksum_range(position: int, data: Buffer) -> RangeChecksum:
 
 
 def is_on_disk(file: File, ranges: Iterable[RangeChecksum]) -> bool:
-    """Reads the ranges past the page cache. The file must be synced, and serves no other reads afterwards."""
+    """Whether the bytes on the disk match these checksums, bypassing the page cache.
+
+    The file must be synced, and cannot be used for other reads afterwards.
+    """
     reader = read_uncached(file)
     try:
         return all(checksum_range(each.position, reader.pread(each.size, each.position)) == each for each in ranges)

@@ -51,7 +51,7 @@ class RemoteOffsetError(ApiError):
 
 
 class ReadableLog:
-    """The reading half of Log; see the module."""
+    """The base class of `Log` with its lookups by offset, time and epoch, which are safe on any thread."""
 
     topic_partition: TopicPartition
     log_dir: str
@@ -67,11 +67,16 @@ class ReadableLog:
     _last_check = (-1, 0)
     """The offset that `check_last_read` saw last, and how often in a row."""
     last_read_offset: int | None = None
-    """Where a reader last began that is behind the latest appends. It may have stopped at a wrong checksum."""
+    """The start offset of the last read that was behind the latest appends.
+
+    That reader may be stuck at a damaged batch.
+    """
     on_suspicion: Callable[[TopicPartition, int], None] | None = None
     _open_segments: OpenSegments
     _with_aborts: tuple[object, object, Sequence[Segment]] = (None, None, ())
-    """The segments that have aborted transactions, after the list and the `aborts_version` that they are valid for."""
+    """A cache of the segments that have aborted transactions, with the segment list and `aborts_version` that it is
+    valid for.
+    """
 
     @property
     def holes(self) -> list[Defect]:
@@ -87,7 +92,7 @@ class ReadableLog:
         return self.config.is_compacted or self.first_dirty_offset is not None
 
     def suspect(self, offset: int) -> None:
-        """Asks for a check of the segment with this offset."""
+        """Reports the segment that contains this offset as possibly damaged, so that it gets verified."""
         if self.on_suspicion is not None:
             segments = self.segments
             self.on_suspicion(self.topic_partition, segments[floor_of(segments, offset)].base_offset)
@@ -167,8 +172,11 @@ class ReadableLog:
         return self._empty_slice(max_offset, segments, len(segments) - 1)
 
     def _check_replaced(self, segments: Sequence[Segment], error: OSError) -> None:
-        """Returns if the file is missing because these segments were deleted or replaced. Otherwise raises the
-        error."""
+        """Raises a read error as a storage error, unless the file is missing because these segments were deleted or
+        replaced.
+
+        The caller then retries.
+        """
         if isinstance(error, BlockingIOError):
             raise error
         if isinstance(error, FileNotFoundError) and self.segments is not segments:
@@ -393,7 +401,7 @@ class ReadableLog:
         return TimestampAndOffset(NO_TIMESTAMP, self.log_end_offset, _epoch(self.leader_epochs.latest))
 
     def end_offset_for_epoch(self, epoch: int) -> OffsetAndEpoch:
-        """Returns where the epoch ends, as LeaderEpochs.end_offset_for does: (-1, -1) where nothing is known."""
+        """Returns the largest leader epoch not above `epoch`, with its end offset; (-1, -1) if unknown."""
         return self.leader_epochs.end_offset_for(epoch, self.log_end_offset)
 
 

@@ -1,4 +1,7 @@
-"""The fast path for a follower's appends. Each batch takes the leader's, `Log.append_next`, with its producer rules."""
+"""The fast path for a follower's appends.
+
+It passes each batch to `Log.append_next`, the leader's fast path, with its producer checks.
+"""
 
 from __future__ import annotations
 
@@ -13,12 +16,16 @@ from storage.log import Log
 from storage.producer_entry import TRANSACTION_VERSION_UNKNOWN, VERIFIED_BY_LEADER, CommitMarker, TransactionBoundary
 
 _SINGLE_WRITES_MAX: Final = 16
-"""More batches are cheaper as one run, with one write."""
+"""The most batches that are appended one by one. More are cheaper to append together, with one write."""
 
 
 def append_replicated(log: Log, records: Buffer, leader_epoch: int, now_ms: int) -> int | None:
-    """Appends batches until one needs `Log.append_as_follower`, and returns their bytes. Returns None without any
-    effect if one is damaged, incomplete, or does not continue the log in this epoch. Needs the C extension."""
+    """Appends fetched batches on the fast path until one needs `Log.append_as_follower`, and returns how many bytes it
+    appended.
+
+    Returns None without any effect if one is damaged, incomplete, or does not continue the log in this epoch. Needs the
+    C extension.
+    """
     batches = native.read_replicated(records, log.log_end_offset, leader_epoch, crc32c)
     if batches is None:
         return None

@@ -22,11 +22,16 @@ T = TypeVar("T")
 
 _METADATA_LOG: Final = f"{METADATA_TOPIC_NAME}-0/"
 _STEP_BYTES: Final = 16 << 10
-"""File systems allocate whole blocks, and need some for their own records."""
+"""The extra reserve space that is released for a write, because file systems allocate whole blocks and need some for
+metadata.
+"""
 
 
 def with_reserves(files: Files, spaces: Mapping[str, DiskSpace]) -> Files:
-    """Returns `files` with the reserves of these directories, which are given by path."""
+    """Wraps `files` so that small writes on a full disk can use their directory's reserve.
+
+    `spaces` is keyed by directory path.
+    """
     return cast(Files, _ReservingFiles(files, spaces)) if any(each.is_enabled for each in spaces.values()) else files
 
 
@@ -56,7 +61,10 @@ class _ReservingFiles:
         self.retry(path, len(data), partial(self._files.write_atomically, path, data, sync_directory=sync_directory))
 
     def retry(self, path: str, size: int, write: Callable[[], T], *, is_essential: bool = False) -> T:
-        """Returns the result of a write of `size` bytes that can be repeated."""
+        """Calls `write`, which writes `size` bytes and must be repeatable.
+
+        While the disk is full, it releases reserve space and tries again.
+        """
         size += _STEP_BYTES
         while True:
             try:

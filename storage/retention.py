@@ -20,7 +20,7 @@ from storage.segment import Segment
 logger = logging.getLogger(__name__)
 
 _CLOCKS_APART_MS: Final = 3_600_000
-"""Timestamps further ahead than this are logged; less is an ordinary difference of clocks."""
+"""How far in the future a timestamp must be to get a warning. Less is ordinary clock skew."""
 EXPIRY_PERIODS: Final = 10
 
 Rule = Callable[[Segment, "Segment | None"], bool]

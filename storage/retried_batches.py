@@ -18,13 +18,20 @@ from storage.readable_log import floor_of
 from storage.segment import Segment
 
 SEARCHED_BYTES_MAX: Final = 32 << 20
-"""The search blocks appends. Batches that were in flight together are close to each other."""
+"""The most bytes that are searched for a retried batch.
+
+The search blocks appends, and batches that were in flight together lie close to each other.
+"""
 BATCH_COST_BYTES: Final = 1024
-"""Decoding a batch counts as this much, so that small ones end the search too."""
+"""The cost of decoding one batch, counted against SEARCHED_BYTES_MAX so that many small batches end the search too."""
 
 
 def load_earlier_batches(entry: ProducerStateEntry, retry: RecordBatch, segments: Sequence[Segment]) -> None:
-    """Adds the batches from the retried one on, as far as the entry has room. It reads no part of the log twice."""
+    """Reads a producer's earlier batches from the log into its entry, back to the retried one or until the entry is
+    full.
+
+    No part of the log is read twice.
+    """
 
     def is_needed() -> bool:
         distance = decrement_sequence(entry.first_sequence, retry.base_sequence)
@@ -46,7 +53,10 @@ def load_earlier_batches(entry: ProducerStateEntry, retry: RecordBatch, segments
 
 
 def find_timestamp(batch: BatchMetadata, segments: Sequence[Segment]) -> int:
-    """Returns the timestamp for the response to a retry. A snapshot lacks it, and the log may no longer have it."""
+    """Returns a batch's timestamp, for the response to its retry.
+
+    For a batch from a snapshot this reads the log, and returns NO_TIMESTAMP if the batch is gone.
+    """
     if batch.timestamp != NO_TIMESTAMP or batch.first_offset < segments[0].base_offset:
         return batch.timestamp
     segment = segments[floor_of(segments, batch.last_offset)]

@@ -49,12 +49,18 @@ logger = logging.getLogger(__name__)
 
 START_CHECK_BYTES: Final = 16 << 20
 LOG_CHECK_BYTES_MIN: Final = 1 << 20
-"""The sync of a log takes about as long as the check of this many bytes."""
+"""The least that checking one log takes from a `CheckBudget`.
+
+Its sync takes about as long as reading back this many bytes.
+"""
 _WRITE_ERRORS: Final = UNREADABLE | DISK_FULL
 
 
 class CheckBudget:
-    """How much a start may check in one log directory. Threads share it: a lost update only allows one more log."""
+    """How many bytes of recovered data a start may read back from the disk, in one log directory.
+
+    Threads share it: a lost update only allows one more log.
+    """
 
     def __init__(self, size: int, *, may_have_failed_sync: bool = False) -> None:
         self._left_bytes = size
@@ -74,7 +80,10 @@ AFTER_FAILED_SYNC: Final = CheckBudget(UNLIMITED, may_have_failed_sync=True)
 
 
 def choose_check_budget(files: Files, log_dir: str) -> CheckBudget:
-    """Returns the budget for a log directory. A node removes its run state when a disk fails."""
+    """Returns how much recovered data a start may read back in a log directory.
+
+    There is no limit if the run state file is missing, because a node removes it when a disk fails.
+    """
     return CheckBudget(START_CHECK_BYTES) if files.exists(f"{log_dir}/{RUN_STATE}") else AFTER_FAILED_SYNC
 
 
@@ -86,8 +95,11 @@ def withdraw_run_state(files: Files, log_dir: str) -> None:
 
 
 def clear_old_errors(files: Files, directory: str, names: Iterable[str]) -> None:
-    """Syncs each file, to receive an error that is left from an earlier process. A small file that has one goes through
-    all three steps at once. The caller does that for the unsynced batches of segments. Raises OSError."""
+    """Syncs each file, to collect any write error that is left from an earlier process. Raises OSError.
+
+    A small file with such an error is rewritten and checked at once. For the unsynced batches of segments, the caller
+    does that.
+    """
     failed = RewrittenData(files)
     for name in names:
         path = f"{directory}/{name}"
@@ -114,7 +126,10 @@ class RewrittenData:
         self._files = files
         self._segments: list[Segment] = []
         self._small_files: list[str] = []
-        """By name, because the log's folder may be renamed."""
+        """The names of the rewritten files other than segments.
+
+        They are not paths, because the log's folder may be renamed.
+        """
         self._size = 0
         self._is_refused = False
         """Whether a full disk has refused a write in place, or its sync."""
@@ -124,7 +139,10 @@ class RewrittenData:
         return not (self._segments or self._small_files)
 
     def rewrite_batches(self, segment: Segment, position: int, data: Buffer) -> None:
-        """`data` is what the caller has read there, and checked. A second read could already find the pages evicted."""
+        """Writes recovered batches again in place, and remembers their checksum.
+
+        `data` must be the bytes that the caller has read and checked, since a second read could find the pages evicted.
+        """
         if not segment.rewritten:
             self._segments.append(segment)
             segment.rewrite_lock = threading.Lock()
@@ -145,7 +163,10 @@ class RewrittenData:
 
     @contextmanager
     def _allowing_full_disk(self) -> Iterator[None]:
-        """A copy-on-write file system needs space even for a write in place, but a node has to start on a full disk."""
+        """Records a full disk instead of raising the error.
+
+        A copy-on-write file system needs space even for a write in place, but a node has to start on a full disk.
+        """
         try:
             yield
         except OSError as error:
@@ -154,7 +175,10 @@ class RewrittenData:
             self._is_refused = True
 
     def check_or_copy(self, directory: str, budget: CheckBudget) -> None:
-        """Does steps 2 and 3 while the log is not in use yet, unless the budget is too small. Raises OSError."""
+        """Syncs the rewritten data, reads it back, and replaces any file that does not match with a copy.
+
+        The log must not be in use yet. Does nothing if the budget is too small. Raises OSError.
+        """
         if self.is_empty or not budget.take(self._size):
             return
         files = self._files
@@ -175,8 +199,10 @@ class RewrittenData:
             self.clear()
 
     def check(self, directory: str, log_dir: str) -> None:
-        """Does step 2 for a log that is in use, on any thread. Raises StorageError after a mismatch, DiskFullError
-        while the disk still refuses step 1, and OSError."""
+        """Syncs the rewritten data of a log in use, and reads it back from the disk. This works on any thread.
+
+        Raises StorageError after a mismatch, DiskFullError while the disk still refuses the rewrite, and OSError.
+        """
         paths = [f"{directory}/{name}" for name in self._small_files]
         if self._is_refused:
             try:
@@ -195,7 +221,10 @@ class RewrittenData:
             )
 
     def _repeat_writes(self, small_files: Iterable[str]) -> None:
-        """Writes what the page cache has now. The check that follows notices if that has changed."""
+        """Repeats the rewrites that a full disk refused, from the page cache.
+
+        The check that follows notices if the cached data has changed.
+        """
         for path in small_files:
             with suppress(FileNotFoundError):
                 file = self._files.open(path)
@@ -215,7 +244,10 @@ class RewrittenData:
 
 
 def bring_to_disk(files: Files, path: str, ranges: Sequence[RangeChecksum]) -> None:
-    """Does steps 2 and 3 for a file that nothing else uses, and whose ranges were just written. Raises OSError."""
+    """Syncs a file, reads the ranges back, and replaces the file with a copy if they do not match.
+
+    The ranges must just have been written, and nothing else may use the file. Raises OSError.
+    """
     files.sync_file(path)
     _copy_unless_on_disk(files, path, ranges)
 
@@ -230,7 +262,10 @@ def _copy_unless_on_disk(files: Files, path: str, ranges: Sequence[RangeChecksum
 
 
 def _replace(files: Files, path: str, copy: str, ranges: Sequence[RangeChecksum], write: Callable[[str], None]) -> None:
-    """`write` creates and syncs the copy."""
+    """Replaces a file with a copy, after checking that the disk has the copy's data.
+
+    `write` creates and syncs the copy.
+    """
     logger.warning("The disk lacks data of %s, because a sync has failed. The file is replaced with a copy.", path)
     try:
         with suppress(FileNotFoundError):
@@ -254,13 +289,19 @@ def _replace(files: Files, path: str, copy: str, ranges: Sequence[RangeChecksum]
 
 
 def _keep_modified_time(files: Files, path: str, modified_ms: int) -> None:
-    """Retention and the expiry of producers go by that time. Only a file's owner may set it."""
+    """Restores a file's modification time, which retention and producer expiry rely on.
+
+    Errors are ignored, since only the file's owner may set it.
+    """
     with suppress(OSError):
         files.set_modified_ms(path, modified_ms)
 
 
 def _read_small_file(files: Files, path: str) -> bytes:
-    """A file that is missing or unreadable counts as empty, and is left to the code that rebuilds it."""
+    """Returns a file's content.
+
+    A missing or unreadable file counts as empty, and is left to the code that rebuilds it.
+    """
     try:
         return files.read_bytes(path)
     except OSError as error:
@@ -270,7 +311,10 @@ def _read_small_file(files: Files, path: str) -> bytes:
 
 
 def _is_small_file_lost(files: Files, path: str) -> bool:
-    """The log's owner may delete or replace the file meanwhile, and that is no loss."""
+    """Whether the disk lacks a small file's content even after a sync.
+
+    A file that was deleted or replaced meanwhile is not lost.
+    """
     data = _read_small_file(files, path)
     try:
         file = files.open(path)
@@ -281,7 +325,10 @@ def _is_small_file_lost(files: Files, path: str) -> bool:
 
 
 def _is_segment_lost(segment: Segment) -> bool:
-    """The log's owner may delete or truncate the segment meanwhile. After a truncation, the next flush checks again."""
+    """Whether the disk lacks a segment's rewritten data even after a sync.
+
+    A segment that was deleted or truncated meanwhile is not lost; after a truncation, the next flush checks again.
+    """
     ranges = segment.rewritten
     try:
         file = segment.open_file(LOG)

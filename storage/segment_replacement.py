@@ -35,7 +35,7 @@ Wait = Callable[[], None]
 
 
 class SegmentReplacement:
-    """One replacement in progress. `begin` makes it."""
+    """The step-by-step replacement of old segments with a cleaned one. Create it with `begin`."""
 
     def __init__(self, log: Log, old: Sequence[Segment], new: Segment) -> None:
         self._log = log
@@ -46,8 +46,10 @@ class SegmentReplacement:
 
     @classmethod
     def begin(cls, log: Log, old: Sequence[Segment], new: Segment) -> SegmentReplacement | None:
-        """Begins to put a segment that `load_cleaned` has returned in the place of others. Returns None, and does
-        nothing, if these are no longer all part of the log."""
+        """Starts replacing the `old` segments with one from `load_cleaned`.
+
+        Returns None, and does nothing, if they are no longer all closed segments of the log.
+        """
         assert log.replacement is None, log
         first = floor_of(log.segments, new.base_offset)
         if log.segments[first : first + len(old)] != list(old) or old[-1] is log.active:
@@ -84,7 +86,7 @@ class SegmentReplacement:
             wait = self.advance(now_ms)
 
     def moved_to(self, directory: str) -> None:
-        """Continues under a new name of the log's directory."""
+        """Updates the segments' paths after the log's folder was renamed."""
         for segment in (self._new, *self._old):
             segment.moved_to(directory)
 

@@ -39,7 +39,7 @@ class TimeIndex:
 
     @classmethod
     def decode(cls, base_offset: int, data: bytes) -> TimeIndex:
-        """Reads an index. Raises CorruptIndexError if these cannot be the entries of any segment."""
+        """Decodes a time index file. Raises CorruptIndexError if its size is wrong, or its entries are out of order."""
         if len(data) % ENTRY_BYTES:
             raise CorruptIndexError(f"{len(data)} bytes are not a whole number of entries")
         words = array("i", data)

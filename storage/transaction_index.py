@@ -34,8 +34,12 @@ class AbortedTransaction(NamedTuple):
 
     @property
     def decided_up_to(self) -> int:
-        """No later entry begins before this offset. Followers of Apache Kafka that append several transactions of a
-        producer at once write a last stable offset beyond the marker, behind which the producer's next one begins."""
+        """The offset before which no later aborted transaction in the index begins.
+
+        It is the last stable offset, capped just after the marker. Followers of Apache Kafka that append several
+        transactions of a producer at once write a last stable offset beyond the marker, where the producer's next
+        transaction begins.
+        """
         return min(self.last_stable_offset, self.last_offset + 1)
 
     def encode(self) -> bytes:
@@ -43,8 +47,10 @@ class AbortedTransaction(NamedTuple):
 
 
 class TransactionIndex(Sequence[AbortedTransaction]):
-    """Keeps entries as their file does, which takes a sixth of the memory of a list. Other threads may read it while
-    the owner appends."""
+    """A segment's aborted transactions, kept in the file's encoding, which takes a sixth of the memory of a list.
+
+    Other threads may read it while the owner appends.
+    """
 
     __slots__ = ("_data",)
 
@@ -80,8 +86,7 @@ class TransactionIndex(Sequence[AbortedTransaction]):
 
 
 def decode(base_offset: int, data: bytes) -> TransactionIndex:
-    """Reads the entries of the index of the segment at `base_offset`. Raises CorruptIndexError if they cannot be
-    that."""
+    """Decodes the transaction index of the segment at `base_offset`. Raises CorruptIndexError if it is invalid."""
     if len(data) % ENTRY_BYTES:
         raise CorruptIndexError(f"{len(data)} bytes are not a whole number of entries")
     entries = TransactionIndex()
@@ -104,8 +109,9 @@ def encode(entries: Iterable[AbortedTransaction]) -> bytes:
 def collect(
     entries: Sequence[AbortedTransaction], fetch_offset: int, upper_bound_offset: int
 ) -> tuple[list[AbortedTransaction], bool]:
-    """Returns the entries that touch [fetch_offset, upper_bound_offset), and whether the search is over, because later
-    segments have no more of them."""
+    """Returns the aborted transactions that overlap [fetch_offset, upper_bound_offset), and whether later segments
+    can have no more of them.
+    """
     found = []
     for index in range(bisect_left(entries, fetch_offset, key=_LAST_OFFSET), len(entries)):
         entry = entries[index]

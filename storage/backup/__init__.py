@@ -1,4 +1,5 @@
-"""The format of a cluster's backup in an object store. Every later release must be able to read it.
+"""Defines the format of a cluster's backup in an object store, which every later release must be able to read. Start
+reading at points.py.
 
     points/NUMBER      a backup point: the committed state of the whole cluster at one instant (points.py)
     data/NUMBER-ID     record batches of many partitions, as the logs have them (data_objects.py)

@@ -18,9 +18,12 @@ from storage.backup.encoding import CHECKSUM, HEADER, BackupFormatError, encode_
 from storage.backup.points import Range
 
 RANGE_BYTES_MAX: Final = 8 << 20
-"""A range is larger only by its last batch, or by the distance between two entries of the offset index."""
+"""The target size of one partition's range of batches in a data object.
+
+A range can exceed it by its last batch, or by the distance between two entries of the offset index.
+"""
 OBJECT_BYTES_MAX: Final = 64 << 20
-"""An object is larger only by its last range."""
+"""The target size of a data object. An object can exceed it by its last range of batches."""
 
 _DATA: Final = b"D"
 _ENTRY: Final = struct.Struct(">II")

@@ -27,7 +27,7 @@ T = TypeVar("T")
 P = TypeVar("P", bound=Point)
 
 FORMAT_VERSION: Final = 1
-"""Version 2 is taken by encrypted objects (envelope.py)."""
+"""The format version of unencrypted backup objects. Version 2 is taken by encrypted objects (envelope.py)."""
 MAGIC: Final = b"BRNBK"
 HEADER: Final = struct.Struct(">5scH")
 CHECKSUM: Final = struct.Struct(">I")
@@ -58,7 +58,7 @@ def decode_point(key: str, data: Buffer) -> Point:
 
 
 def decode_point_as(key: str, data: Buffer, point_type: type[P]) -> P:
-    """A subclass can leave fields encoded."""
+    """Decodes a backup point as `point_type`, which may be a subclass that leaves some fields encoded."""
     point = _decode(_POINT, key, data, point_type)
     if point.header.number != number_of(key) or not 0 < point.header.base <= point.header.number:
         raise BackupFormatError(f"{key} contains point {point.header.number}, based on point {point.header.base}")
@@ -66,7 +66,10 @@ def decode_point_as(key: str, data: Buffer, point_type: type[P]) -> P:
 
 
 def encode_metadata(records: Iterable[bytes]) -> bytes:
-    """`records` are those of a snapshot, each as `protocol.metadata.serde.encode_record` returns it."""
+    """Encodes the records of a metadata snapshot as a backup object.
+
+    Each record is given as `protocol.metadata.serde.encode_record` returns it.
+    """
     return _encode(_METADATA, _Metadata(list(records)))
 
 

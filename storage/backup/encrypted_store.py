@@ -39,11 +39,14 @@ _KEY_BYTES: Final = 32
 _READ_ATTEMPTS: Final = 3
 _INFO: Final = b"barnabas backup object "
 _CHUNKS_PER_PART: Final = 16
-"""An upload is encrypted in parts, so it needs little more memory than a plain one."""
+"""How many chunks of an upload are encrypted at a time. This keeps its memory use close to that of a plain upload."""
 
 
 class EncryptedStore:
-    """Positions and sizes are those of the plain objects. It caches nothing, because a store may be swapped."""
+    """Wraps an object store, encrypting objects on write and decrypting them on read.
+
+    Positions and sizes refer to the plaintext. Nothing is cached, because the underlying store may be swapped.
+    """
 
     def __init__(self, store: ObjectStore, secret: BackupSecret) -> None:
         self._store = store
@@ -73,7 +76,10 @@ class EncryptedStore:
         return data
 
     def get_at_most(self, key: str, position: int, size: int) -> Buffer:
-        """Raises PartlyCorruptError if chunks fail their authentication."""
+        """Returns up to `size` decrypted bytes from `position`.
+
+        Raises PartlyCorruptError if chunks fail authentication.
+        """
         if not size:
             return b""
         first, skipped = divmod(position, CHUNK_BYTES)
@@ -135,7 +141,7 @@ class EncryptedStore:
 
 
 def _split_into_chunks(parts: Iterable[Buffer]) -> Iterator[Buffer]:
-    """The last chunk, and no other, is shorter than CHUNK_BYTES."""
+    """Regroups the parts into chunks of CHUNK_BYTES. The last chunk is always shorter, and may be empty."""
     pending = bytearray()
     for part in parts:
         rest = memoryview(part)
@@ -157,7 +163,7 @@ def _nonce(number: int, plain_bytes: int) -> bytes:
 
 
 def _decrypt_chunks(cipher: AESGCM, first: int, stored: memoryview) -> tuple[memoryview, list[int]]:
-    """Returns the plain bytes, and the numbers of the damaged chunks. Bytes of 0xFF take the place of those."""
+    """Decrypts chunks, and returns the plaintext and the numbers of the damaged chunks, which are filled with 0xFF."""
     plain, damaged, size = memoryview(bytearray(len(stored))), [], 0
     for number, start in enumerate(range(0, len(stored), STORED_CHUNK_BYTES), first):
         chunk = stored[start : start + STORED_CHUNK_BYTES]

@@ -25,7 +25,7 @@ CHUNK_BYTES: Final = 64 << 10
 TAG_BYTES: Final = 16
 STORED_CHUNK_BYTES: Final = CHUNK_BYTES + TAG_BYTES
 NO_SECRET: Final = b""
-"""The secret's id of a plain object."""
+"""The secret id that stands for an unencrypted object."""
 
 _FIELDS: Final = struct.Struct(f">5scH8s{SALT_BYTES}s")
 HEADER_BYTES: Final = _FIELDS.size + CHECKSUM.size
@@ -40,7 +40,10 @@ def encode_envelope_header(key: str, secret_id: bytes, salt: bytes) -> bytes:
 
 
 def read_secret_id(start: Buffer) -> bytes | None:
-    """Takes the first bytes of an object. Returns None if its header is damaged, or of a later format."""
+    """Returns the id of the secret that encrypted an object, given the object's first bytes.
+
+    Returns NO_SECRET for an unencrypted object, and None if the header is damaged or of a later format.
+    """
     if len(start) >= HEADER_BYTES:
         magic, _, version, secret_id, _ = _FIELDS.unpack_from(start)
         is_intact = crc32c(memoryview(start)[: _FIELDS.size]) == CHECKSUM.unpack_from(start, _FIELDS.size)[0]
@@ -55,6 +58,6 @@ def chunk_position(number: int) -> int:
 
 
 def plain_size(stored_size: int) -> int:
-    """Returns 0 for a size that no intact object has."""
+    """Returns the plaintext size of an encrypted object, or 0 if no intact object can have this stored size."""
     whole_chunks, rest = divmod(stored_size - HEADER_BYTES, STORED_CHUNK_BYTES)
     return whole_chunks * CHUNK_BYTES + rest - TAG_BYTES if whole_chunks >= 0 and rest >= TAG_BYTES else 0

@@ -12,7 +12,10 @@ from storage.remote.object_store import ObjectInfo, ObjectStore
 
 
 def open_backup(store: ObjectStore, secret: BackupSecret | None) -> ObjectStore:
-    """Returns a store of plain objects, without sending a request. Its reads may raise BackupSecretError."""
+    """Wraps a store so that the backup's objects are read and written as plaintext.
+
+    This sends no request, so a wrong or missing secret only raises BackupSecretError on a later read.
+    """
     if secret is None:
         return PlainStore(store)
     from storage.backup.encrypted_store import EncryptedStore  # Other backups do without the library.
@@ -21,7 +24,8 @@ def open_backup(store: ObjectStore, secret: BackupSecret | None) -> ObjectStore:
 
 
 class PlainStore:
-    """Names the missing secret of an encrypted backup, whose objects would otherwise look damaged.
+    """Wraps the store of a backup that is opened without a secret. Reading an encrypted object reports the missing
+    secret, instead of what would look like damage.
 
     Ranges need no check, because a reader finds them only through a point.
     """

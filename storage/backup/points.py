@@ -39,7 +39,10 @@ def number_of(key: str) -> int | None:
 
 
 class Range(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """Whole batches of one partition in a data object: all whose last offset is in [start_offset, end_offset)."""
+    """A run of whole batches of one partition, stored in a data object of the backup.
+
+    It has all batches whose last offset is in [start_offset, end_offset).
+    """
 
     start_offset: int
     end_offset: int
@@ -61,29 +64,39 @@ class Gap(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class PartitionBackup(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
-    """One partition at a backup point. A partition without one has never had a record."""
+    """The state of one partition at a backup point. Partitions that have never had a record are omitted."""
 
     topic_id: Uuid
     partition: int
     leader_epoch: int = 0
-    """The epoch of the leader that reported this."""
+    """The epoch of the leader that reported this partition's state."""
     log_start_offset: int = 0
     tiered_end_offset: int = 0
-    """Records below it are in tiered storage, and need not be in `ranges`."""
+    """The offset below which records are in tiered storage, and so need not be in `ranges`."""
     end_offset: int = 0
     """The high watermark. It lies beyond the last range if compaction or retention has left no batch before it."""
     is_final: bool = False
-    """Whether the leader reported this when it stopped, so that nothing follows in its epoch."""
+    """Whether the leader reported this state while shutting down, so that no more records follow in its epoch."""
     ranges: tuple[Range, ...] = ()
-    """Ascending and disjoint. The first may begin before `start_offset`. In a point that is not full, only new ones."""
+    """The backed-up ranges of batches, ascending and disjoint.
+
+    The first may begin before `start_offset`. An incremental point lists only the new ranges.
+    """
     removed: tuple[int, ...] = ()
-    """Only in a point that is not full: the start offsets of the ranges that are gone."""
+    """The start offsets of the ranges that were removed since the previous point. Empty in a full point."""
     gaps: tuple[Gap, ...] = ()
-    """Ascending and disjoint. Always all that end after `start_offset`, also in a point that is not full."""
+    """The offset ranges that the backup lacks, ascending and disjoint.
+
+    Even an incremental point lists all gaps that end after `start_offset`.
+    """
     needs_upload: bool = False
-    """A restore has skipped damage, so the log differs from `ranges`. The next point must not build on them."""
+    """Whether the partition must be uploaded again, because a restore skipped damaged data and the log now differs
+    from `ranges`.
+    """
     chosen_epoch: int = -1
-    """If replicas had different records: the epoch of the leader that was chosen. `ranges` were uploaded since."""
+    """The epoch of the leader that was chosen when replicas had different records, or -1. `ranges` were uploaded
+    after that choice.
+    """
 
     @property
     def key(self) -> PartitionKey:
@@ -96,23 +109,31 @@ class PartitionBackup(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
 
 
 class ClockStep(msgspec.Struct, frozen=True, array_like=True):
-    """The time went back from one point to the next (times.py)."""
+    """A backward jump of the clock between two consecutive backup points (times.py)."""
 
     number: int
     """The first point after the step."""
     before_ms: int
     after_ms: int
     end: int = 0
-    """If the clock turned out to be behind: the first point after its correction, whose time is `end_ms`."""
+    """The number of the first point after the clock was corrected, if it turned out to be behind; otherwise 0.
+    `end_ms` is that point's time.
+    """
     end_ms: int = 0
 
 
 class BrokerSettings(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The settings of one broker that belong to its cluster. The metadata lacks those of its file."""
+    """One broker's cluster-level settings, as stored in a backup point.
+
+    They are stored because the metadata lacks the settings in the broker's properties file.
+    """
 
     id: int
     values: dict[str, str | None] | None = None
-    """A secret has no value. None if the broker has never reported its settings, as older releases do not."""
+    """The values of the settings, by key.
+
+    A secret has no value. None if the broker has never reported its settings, as older releases do not.
+    """
 
 
 class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -120,8 +141,11 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     base: int
     """The number of the latest full point, which may be this one."""
     base_time_ms: int = 0
-    """The time of that point; 0 in a full point, and from older releases. A backup that has moved has the same numbers,
-    generation and secret as its predecessor, so only this shows a point of the one among those of the other."""
+    """The time of the full point that this one is based on; 0 in a full point, and from older releases.
+
+    A backup that has moved to another store keeps its point numbers, generation and secret, so only this time reveals
+    that points from the old and the new store were mixed.
+    """
     oldest: int = FIRST_NUMBER
     """The number of the oldest point that can be restored, a full one. Expiry raises it before it deletes anything."""
     time_ms: int
@@ -129,7 +153,7 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     clock_steps: tuple[ClockStep, ...] = ()
     cluster_id: str
     generation: str
-    """The cluster id at first, and a new id after each restore."""
+    """Identifies the backup's history: the cluster id at first, and a new id after each restore."""
     generation_start: int
     """The number of the first point of this generation. Expiry keeps that point of the latest generation."""
     last_divergence: int = 0
@@ -137,35 +161,48 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     a cluster took its backup back; 0 if there is none."""
     metadata_key: str
     metadata_digest: bytes = b""
-    """Lets the writer skip the upload of equivalent metadata. It means nothing to a reader."""
+    """A digest of the metadata, which lets the writer skip uploading equivalent metadata. Readers ignore it."""
     metadata_offset: int = -1
-    """With the next two: the last record that the writer's metadata had. A cluster whose metadata log has another
-    record there is a copy, and must not continue the backup. A timestamp of -1, as a restore writes, fits any log."""
+    """The offset of the last record in the writer's metadata; `metadata_epoch` and `metadata_timestamp_ms` describe the
+    same record.
+
+    A cluster whose metadata log has another record there is a copy, and must not continue the backup. A timestamp of
+    -1, as a restore writes, fits any log.
+    """
     metadata_epoch: int = -1
     metadata_timestamp_ms: int = -1
     incarnations: tuple[Uuid, ...] = ()
     """The incarnation ids of the registered brokers."""
     highest_leader_epoch: int = 0
     next_producer_id: int = 0
-    """This and the leader epoch are newer than the metadata object, which is not uploaded again for them."""
+    """The next unallocated producer id.
+
+    Like `highest_leader_epoch`, it can be newer than the metadata object, which is not uploaded again when only these
+    two change.
+    """
     is_clean_stop: bool = False
     """Whether the leaders of all partitions have stopped, and the point has all their records."""
     stale: tuple[PartitionKey, ...] = ()
-    """The partitions that had no leader to report them, and are as in an earlier point."""
+    """The partitions that had no leader to report them, and so keep their state from an earlier point."""
     last_complete: int = 0
     """The number of the latest point without stale partitions, which may be this one; 0 if there is none."""
     deleted_through: int = -1
-    """Live data objects up to this number may hold deleted records; -1 if that is unknown. Only for the writer."""
+    """The highest number of a live data object that may hold deleted records; -1 if unknown.
+
+    Only the writer uses it.
+    """
     erased_ms: int = 0
-    """When the writer last began to rewrite such objects."""
+    """When the writer last began to rewrite the data objects that hold deleted records."""
     restore: bytes = b""
     """The plan of the restore that wrote this point."""
     is_automatic_restore: bool = False
-    """Whether a node wrote this point when it restored the one before by itself."""
+    """Whether a node wrote this point after automatically restoring the previous point."""
     backup_id: Uuid | None = None
-    """A copy of the store's id, so that the loss of that one object does not look like another store."""
+    """A copy of the `backup-id` object's value, so that losing that object does not make the store look like another
+    one.
+    """
     settings: tuple[BrokerSettings, ...] = ()
-    """Those of each registered broker. Older releases store none."""
+    """The settings of each registered broker. Older releases store none."""
 
     @property
     def known_settings(self) -> dict[int, dict[str, str | None]]:
@@ -188,7 +225,7 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
 class Point(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     header: PointHeader
     partitions: tuple[PartitionBackup, ...] = ()
-    """All partitions in a full point; otherwise the changed ones."""
+    """The state of all partitions in a full point, or of the changed partitions in an incremental point."""
     deleted: tuple[PartitionKey, ...] = ()
     object_sizes: dict[str, int] = {}
     """The sizes of the data objects that the ranges in this point name."""

@@ -22,14 +22,21 @@ class BackupSecretError(StoreAccessError):
 
 
 def check_secret(backup: ObjectStore) -> None:
-    """Raises BackupSecretError, but not for damage or an empty store. `backup` is from `open_backup`."""
+    """Checks the secret with which `open_backup` opened `backup`, and raises BackupSecretError if it is wrong or
+    missing.
+
+    Damaged objects and an empty store pass the check.
+    """
     for key in _list_deciding_keys(backup):
         with suppress(DamagedCopyError):
             backup.get(key)
 
 
 def check_secret_id(store: ObjectStore, key: str, found_id: bytes, own_id: bytes) -> None:
-    """Raises BackupSecretError or CorruptObjectError if the ids differ. `store` must not decrypt."""
+    """Checks that an object is encrypted with the reader's secret. `store` must not decrypt.
+
+    Raises CorruptObjectError if the rest of the backup matches the reader's secret, and otherwise BackupSecretError.
+    """
     if found_id == own_id:
         return
     backup_ids = []

@@ -20,7 +20,7 @@ class BackupState(msgspec.Struct, frozen=True):
     header: PointHeader
     partitions: Mapping[PartitionKey, PartitionBackup]
     object_sizes: Mapping[str, int]
-    """The sizes of at least the data objects that live ranges name."""
+    """The size of each data object that a live range refers to, by key. It may list other objects too."""
 
     def live_keys(self) -> set[str]:
         """Returns the keys of the data and metadata objects that a restore of this state reads."""
@@ -28,14 +28,14 @@ class BackupState(msgspec.Struct, frozen=True):
 
 
 def full_point(state: BackupState) -> Point:
-    """Returns the point that has the whole state. Its header is the state's, based on itself."""
+    """Returns a full backup point for the state, with the state's header and itself as its base."""
     partitions = tuple(state.partitions.values())
     header = replace(state.header, base=state.header.number, base_time_ms=0)
     return Point(header=header, partitions=partitions, object_sizes=_sizes(state, partitions))
 
 
 def repeated_point(state: BackupState, oldest: int) -> Point:
-    """Returns a full point that follows the state's, and shows the same instant."""
+    """Returns a full backup point with the same contents and time as `state`, and the next point number."""
     header = replace(state.header, number=state.header.number + 1, oldest=oldest, is_clean_stop=False)
     if header.is_complete:
         header = replace(header, last_complete=header.number)

@@ -19,14 +19,23 @@ from msgspec.structs import replace
 from storage.backup.points import ClockStep, PointHeader
 
 SKEW_MS: Final = 2000
-"""Brokers' clocks differ a little. A point that is earlier by at most this gets the time of the previous one."""
+"""The tolerated clock skew between brokers.
+
+A point whose time is at most this much before the previous point's gets the previous point's time.
+"""
 STEPS_MAX: Final = 100
 SAME_STEP_MS: Final = 3_600_000
-"""Two steps between the same two clocks differ by the pauses between points. This much of that is allowed for."""
+"""How much two backward clock jumps may differ in size and still count as jumps between the same two clocks.
+
+They differ by the pauses between backup points.
+"""
 
 
 def time_of(header: PointHeader, latest: PointHeader) -> int:
-    """Returns the time of a point as a later one knows it. It never decreases from one point to the next."""
+    """Returns a backup point's time, corrected for the clock jumps that `latest` lists.
+
+    Corrected times never decrease from one point to the next.
+    """
     time_ms = header.time_ms
     for step in _valid_steps(latest.clock_steps):
         if not step.end:
@@ -38,9 +47,11 @@ def time_of(header: PointHeader, latest: PointHeader) -> int:
 
 
 def dates_order_points(latest: PointHeader, tolerance_ms: int) -> bool:
-    """Whether each retained point that is later than the date of a change has that change. After a step back of the
-    clock, a change may be dated before points that it followed. After a divergence, the points of the other history
-    lack it whatever their time."""
+    """Whether timestamps reliably tell which retained points contain a change: every point with a later time has it.
+
+    After a step back of the clock, a change may be dated before points that it followed. After a divergence, the points
+    of the other history lack it whatever their time.
+    """
     steps = (each for each in latest.clock_steps if each.before_ms - each.after_ms > tolerance_ms)
     return latest.last_divergence <= latest.oldest and all(
         max(each.number, each.end) <= latest.oldest for each in steps
@@ -66,8 +77,10 @@ def _undoes_correction(later: ClockStep, step: ClockStep) -> bool:
 
 
 def with_next_time(previous: PointHeader, time_ms: int, *, may_have_jumped: bool = True) -> PointHeader:
-    """Returns the header with the time and the steps of the point after it. Without `may_have_jumped`, both times are
-    known to be from one clock that has run evenly."""
+    """Returns a copy of `previous` with the time and clock steps for the next point, which is taken at `time_ms`.
+
+    Pass `may_have_jumped=False` if both times are known to come from one steadily running clock.
+    """
     number, before_ms = previous.number + 1, previous.time_ms
     steps = [each for each in previous.clock_steps if max(each.number, each.end) > previous.oldest]
     if time_ms < before_ms - SKEW_MS and len(steps) < STEPS_MAX:

@@ -22,8 +22,10 @@ def corrupt(path: str, position: int, cause: object) -> CorruptLogError:
 
 
 class SegmentChunk:
-    """Bytes of a segment that start with a batch. The consumer advances `at` over all complete batches before the next
-    chunk is read into the same memory."""
+    """A piece of a segment file in memory, which starts at a batch boundary.
+
+    The caller advances `at` over all complete batches before the next chunk is read into the same memory.
+    """
 
     __slots__ = ("at", "data", "path", "position")
 
@@ -34,8 +36,10 @@ class SegmentChunk:
         self.at = 0
 
     def next_batch(self) -> RecordBatch | None:
-        """Returns the batch at `at`, None if it is not whole. Raises CorruptLogError if that cannot be one, or if its
-        checksum is wrong."""
+        """Returns the batch at position `at`, or None if it is incomplete.
+
+        Raises CorruptLogError if the bytes are not a batch, or if the checksum is wrong.
+        """
         try:
             batch = read_batch(self.data, self.at, len(self.data))
         except DecodeError as error:
@@ -51,8 +55,8 @@ class SegmentChunk:
 def read_chunks(
     file: File, path: str, position: int, end: int, buffer: memoryview, batch_bytes_max: int
 ) -> Iterator[SegmentChunk]:
-    """Yields the segment from `position` on, where a batch must start. Raises CorruptLogError if the last one is not
-    whole.
+    """Yields a segment in chunks from `position` on, where a batch must start. Raises CorruptLogError if the segment
+    ends within a batch.
 
     A batch that is larger than the buffer gets memory of its own. If it is also larger than `batch_bytes_max`, which
     may have been higher when it was written, its checksum is verified first.

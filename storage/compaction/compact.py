@@ -28,8 +28,8 @@ from storage.transaction_index import AbortedTransaction
 
 
 def compact(files: Files, job: CompactionJob, throttle: Throttle) -> Iterator[Replacement | CompactionResult | None]:
-    """Runs the pass. Yields each finished replacement, then the result, and None every few megabytes so that the caller
-    can `close` it.
+    """Runs one compaction pass over a log. Yields each finished replacement segment, and finally the result. It also
+    yields None every few megabytes, so that the caller can stop it with `close`.
 
     After a stop or an error, only the yielded replacements remain on disk. Raises CorruptLogError for a damaged
     segment, and OSError.
@@ -46,7 +46,7 @@ class _Pass:
         self._aborted = [*chain.from_iterable(map(self._read_aborted, job.segments)), *job.later_aborted]
         self._keys = new_key_map(job.map_bytes, job.map_load_factor, job.end_offset - job.first_dirty_offset)
         self._mapped_end_offset = job.first_dirty_offset
-        """Below it, the map knows all keys that are new since the first dirty offset."""
+        """The offset up to which the key map covers the dirty part of the log."""
         self._latest_horizon_ms = 0
         self._read_buffer = memoryview(bytearray(job.io_buffer_bytes))
         self._write_buffer = memoryview(bytearray(job.io_buffer_bytes))
@@ -171,7 +171,7 @@ class _Pass:
         )
 
     def _ends_with_lost_records(self, segment: SourceSegment) -> bool:
-        """Whether its last batch stands for a lost end of the log (`storage/damage/lost_ends.py`)."""
+        """Whether the segment ends with the empty batch that replaces lost records (`storage/damage/lost_ends.py`)."""
         if segment.size < HEADER_BYTES:
             return False
         with closing(self._files.open(self._path(segment, LOG))) as file:

@@ -16,19 +16,19 @@ class SourceSegment(msgspec.Struct, frozen=True, gc=False):
     size: int
     last_modified_ms: int
     expiry_period: int = 0
-    """Only segments of the same period are merged: see `storage.retention.expiry_period`."""
+    """The segment's `storage.retention.expiry_period`. Only segments with the same value are merged."""
 
 
 class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):
-    """A pass over the first segments of one log."""
+    """The input of one compaction pass: the first segments of a log, and the settings to compact them with."""
 
     directory: str
     """The log's own directory. The segments and their indexes are read there, and replacements are written there under
     names that end with `.cleaned`."""
     segments: list[SourceSegment]
-    """All segments up to the first that may not be cleaned, in order."""
+    """The segments to compact, in order: all before the first one that may not be cleaned."""
     first_dirty_offset: int
-    """Keys below it were compacted by earlier passes."""
+    """The first offset that no earlier pass has compacted."""
     end_offset: int
     """The first offset that this pass must not touch: the base offset of the segment that follows."""
     later_aborted: list[AbortedTransaction]
@@ -43,7 +43,7 @@ class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):
     time_index_entries_max: int
     index_interval_bytes: int
     max_message_bytes: int
-    """A larger batch grows the buffer, as Kafka's does; a batch that no limit allows is corrupt."""
+    """The expected maximum size of a batch. A larger batch is still read if its checksum is valid."""
     max_decompressed_bytes: int
     """The limit for the decompressed records of one batch, as for produce requests."""
     map_bytes: int
@@ -51,25 +51,27 @@ class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):
     map_load_factor: float
     io_buffer_bytes: int
     max_bytes_per_second: float
-    """Counts both reads and writes."""
+    """The I/O rate limit of the pass, for reads and writes together."""
     keeps_tombstones: bool = False
-    """Whether a replica may still lack them, or the transaction markers. They then outlast their delete horizon."""
+    """Whether to keep tombstones and transaction markers past their delete horizon, because a replica may still lack
+    them.
+    """
     keeps_last_record: bool = False
     """Whether the record before `end_offset` stays even if it is an expired tombstone, because it is the log's last.
     Some clients advance only by records, and many applications read until they see the last offset."""
 
 
 class Replacement(msgspec.Struct, frozen=True, gc=False):
-    """A finished, synced segment, named `.cleaned`, which is to replace others."""
+    """A compacted segment that is ready to replace the old ones. Its files are synced, and end with `.cleaned`."""
 
     base_offset: int
-    """The base offset of the first of the segments that it replaces, and its own."""
+    """The base offset of the new segment, which equals that of the first replaced segment."""
     replaced: list[int]
-    """The base offsets of the segments that it replaces."""
+    """The base offsets of the old segments that the new one replaces."""
     size: int
     last_modified_ms: int
     removed_tombstones_end: int = 0
-    """The offset after the last batch that has lost a tombstone or a transaction marker by age; 0 if none has."""
+    """The offset after the last batch from which an expired tombstone or transaction marker was removed; 0 if none."""
 
 
 class CompactionStats(msgspec.Struct, kw_only=True):
@@ -81,17 +83,17 @@ class CompactionStats(msgspec.Struct, kw_only=True):
     records_read: int = 0
     records_written: int = 0
     invalid_records: int = 0
-    """Records without a key, which are removed."""
+    """The number of records that were removed because they have no key."""
     map_utilization: float = 0.0
     map_seconds: float = 0.0
     seconds: float = 0.0
 
 
 class CompactionResult(msgspec.Struct, frozen=True):
-    """The end of a pass. Its replacements have been reported one by one before."""
+    """The final result of a compaction pass. The replacement segments are reported separately, before it."""
 
     next_dirty_offset: int
     """Where the next pass begins: keys below it are compacted now."""
     stats: CompactionStats
     tombstones_due_ms: int = 0
-    """The time from which one more pass can remove all tombstones that this one has kept; 0 if none is needed."""
+    """The time from which another pass can remove all tombstones that this pass kept; 0 if no such pass is needed."""

@@ -45,7 +45,7 @@ class FilterRules(NamedTuple):
     """The parameters that decide whether a record is kept."""
 
     mapped_end_offset: int
-    """From here on the map does not know all keys, and everything stays."""
+    """The first offset that the key map does not cover. All records from there on are kept."""
     now_ms: int
     new_horizon_ms: int
     """The delete horizon for tombstones in a batch that has none yet."""
@@ -55,17 +55,19 @@ class FilterResult(NamedTuple):
     kept: int
     without_key: int
     batch: Buffer | None
-    """A new batch, not compressed and without a checksum. None if the old one can stay as it is, and if nothing
-    stays."""
+    """The rewritten batch, uncompressed and without a checksum.
+
+    None if the old batch is kept unchanged, or if no record is kept.
+    """
 
 
 class KeyMap:
     def __init__(self, map_bytes: int, load_factor: float, offsets_max: int) -> None:
-        """`offsets_max` says how many offsets can come. A table for more keys would be a waste."""
+        """Allocates the map. `offsets_max` is the number of offsets to be mapped at most, and caps the table's size."""
         self._slots_allowed = max(map_bytes // ENTRY_BYTES, 2)
         slots = min(self._slots_allowed, 2 * offsets_max + 2)
         size_max = min(max(int(self._slots_allowed * load_factor), 1), slots - 1)
-        """With this many keys the map is full. One entry always stays empty, where searches end."""
+        """The number of keys at which the map is full. One slot always stays empty, so that every search ends."""
         self._make_table(slots, size_max)
 
     def _make_table(self, slots: int, size_max: int) -> None:
@@ -86,9 +88,9 @@ class KeyMap:
     # keys go in
 
     def put_records(self, batch: RecordBatch, records: Buffer, first_offset: int) -> tuple[bool, int]:
-        """Puts the keys of a batch, from `first_offset` on, into the map.
+        """Adds the keys of a batch's records from `first_offset` on to the map.
 
-        Returns whether the map was full before the last one, and the offset after the last that went in, 0 if none did.
+        Returns whether the map filled up before all were added, and the offset after the last added record (0 if none).
         Raises DecodeError if the records are malformed.
         """
         end_offset = 0
@@ -101,8 +103,11 @@ class KeyMap:
         return False, end_offset
 
     def put_batches(self, chunk: memoryview, position: int, first_offset: int) -> tuple[int, bool, int]:
-        """Like `put_records`, for as many plain batches of a chunk as the loop can take, from `position` on. The result
-        starts with the position of the next batch."""
+        """Adds the keys of consecutive simple batches from `position` on, as a fast path. The pure Python version adds
+        none.
+
+        Returns the position of the next unprocessed batch, followed by the two results of `put_records`.
+        """
         return position, False, 0
 
     def _put(self, key: bytes, offset: int) -> None:
@@ -118,7 +123,7 @@ class KeyMap:
         return int(_OFFSET.unpack_from(self._table, position + _HASH_BYTES)[0])
 
     def _find(self, key: bytes) -> tuple[int, bytes]:
-        """Returns where the key's entry is, or is to be, and the hash."""
+        """Returns the position of the key's slot (an empty slot if the key is new), and the key's hash."""
         table = self._table
         digest = blake2b(key, digest_size=_HASH_BYTES, key=self._secret).digest()
         position = int.from_bytes(digest[:8], "little") % (len(table) // ENTRY_BYTES) * ENTRY_BYTES
@@ -129,7 +134,7 @@ class KeyMap:
     # records stay or go
 
     def filter_records(self, batch: RecordBatch, records: Buffer, rules: FilterRules) -> FilterResult:
-        """Chooses the records of a batch that stay. Raises DecodeError if they are malformed."""
+        """Selects the records of a batch that compaction keeps. Raises DecodeError if the records are malformed."""
         decoded = _decode(batch, records)
         horizon_ms = batch.delete_horizon_ms
         tombstones_stay = horizon_ms is None or rules.now_ms < horizon_ms
@@ -153,12 +158,12 @@ class KeyMap:
     def filter_batches(
         self, chunk: memoryview, position: int, rules: FilterRules, last_offsets: Buffer, target: CleanedSegment
     ) -> tuple[int, int, int, int]:
-        """Copies the retained records of as many plain batches of a chunk as the loop can take, from the one at
-        `position` on.
+        """Copies the retained records of consecutive simple batches to `target`, as a fast path. The pure Python
+        version copies none.
 
-        It stops before a batch of which nothing stays, if its last offset is among the sorted `last_offsets` (int64).
-        Returns the position of the next batch, and how many records it has read, how many of them stay, and how many
-        have no key.
+        It starts at `position`, and stops before a batch that would become empty if that batch's last offset is in the
+        sorted `last_offsets` (int64). Returns the position of the next batch, and the numbers of records read, kept,
+        and without a key.
         """
         return position, 0, 0, 0
 
@@ -214,7 +219,7 @@ def _decode(batch: RecordBatch, records: Buffer) -> list[_DecodedRecord]:
 
 
 def with_horizon(batch: RecordBatch, records: Buffer, horizon_ms: int) -> bytes:
-    """Returns a batch with all the records of `batch`, as `filter_records` returns new ones."""
+    """Returns a copy of the batch with a delete horizon, uncompressed and without a checksum."""
     return _new_batch(batch, _decode(batch, records), horizon_ms)
 
 

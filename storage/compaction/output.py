@@ -26,7 +26,7 @@ _FLAGS_POSITION: Final = ATTRIBUTES_POSITION + 1
 
 
 class CleanedSegment:
-    """`buffer` is for all segments of a pass, one at a time."""
+    """Writes the segment that compaction produces, with its indexes. All segments of a pass reuse the same `buffer`."""
 
     def __init__(
         self,
@@ -42,14 +42,16 @@ class CleanedSegment:
         self._prefix = f"{directory}/{file_name(base_offset, '')}"
         self.base_offset = base_offset
         self.removed_tombstones_end = 0
-        """See `Replacement`."""
+        """The offset after the last batch from which an expired tombstone or transaction marker was removed; 0 if
+        none.
+        """
         self.latest_horizon_ms = 0
         """The latest delete horizon of the written batches, other than markers; 0 if none has one."""
         self._written = 0
         self._buffer = buffer
         self._used = 0
         self._places = array("q", bytes(8 * _PLACE_NUMBERS * _PLACES_MAX))
-        """Of each batch in the buffer its size, its last offset and its largest timestamp, for the indexes."""
+        """The size, last offset and largest timestamp of each buffered batch, from which the indexes are built."""
         self._places_view = memoryview(self._places)
         self._places_count = 0
         self._index_interval_bytes = index_interval_bytes
@@ -90,11 +92,13 @@ class CleanedSegment:
         self.removed_tombstones_end = max(self.removed_tombstones_end, end_offset)
 
     def room(self) -> memoryview:
-        """Returns the rest of the buffer, for a loop that fills it by itself and then calls `filled`."""
+        """Returns the free part of the write buffer. The caller writes batches into it, and then calls `filled`."""
         return self._buffer[self._used :]
 
     def places(self) -> memoryview:
-        """Returns the array in which such a loop describes the batches that it wrote."""
+        """Returns the array in which a caller of `room` stores the size, last offset and largest timestamp of each
+        batch.
+        """
         return self._places_view[_PLACE_NUMBERS * self._places_count :]
 
     def filled(self, size: int, count: int) -> None:
@@ -142,7 +146,10 @@ class CleanedSegment:
     # the end
 
     def finish(self, aborted: Sequence[AbortedTransaction], last_modified_ms: int) -> None:
-        """Writes the rest and the indexes, and syncs all. The names last once the directory is synced, too."""
+        """Writes the buffered batches and the indexes, and syncs the files.
+
+        The caller still has to sync the directory.
+        """
         self.flush()
         self._time_index.maybe_append(self._max_timestamp, self._offset_of_max_timestamp)
         write = self._files.write_bytes

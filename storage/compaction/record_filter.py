@@ -51,7 +51,7 @@ class RecordFilter:
         stats: CompactionStats,
         lost_ends: Iterable[int],
     ) -> None:
-        """Below `mapped_end_offset` the map knows all keys."""
+        """`keys` must cover all dirty offsets below `mapped_end_offset`. Records from that offset on are kept."""
         self._job = job
         self._keys = keys
         expired_ms = NO_TIMESTAMP if job.keeps_tombstones else job.now_ms
@@ -63,7 +63,7 @@ class RecordFilter:
         self._kept_ends = {job.end_offset, *lost_ends}
         last_offsets = {end - 1 for end in self._kept_ends} | {last for _, last in job.live_producers.values()}
         self._last_offsets = memoryview(array("q", sorted(last_offsets)))
-        """The batches of data that end with one of these stay."""
+        """The sorted last offsets of the data batches that must be kept even if they become empty."""
         self.keeps_old_tombstones = True
         """Whether old-format tombstones, which have no delete horizon, are kept in this segment."""
 
@@ -100,7 +100,7 @@ class RecordFilter:
         return kept is None or RecordBatch(memoryview(kept)).records_count < batch.records_count
 
     def _filter_batch(self, batch: RecordBatch) -> Buffer | None:
-        """Returns the batch itself, a new one in its place, or None."""
+        """Returns what compaction keeps of a batch: the batch unchanged, a rewritten batch, or None."""
         if batch.magic < CURRENT_MAGIC:
             stays = self._filter_batch(self._in_current_format(batch))
             return None if stays is None else self._shrink_offset_range(RecordBatch(memoryview(stays)))
@@ -169,7 +169,7 @@ class RecordFilter:
 
 
 def in_current_format(batch: RecordBatch, records: Iterable[Record]) -> RecordBatch:
-    """Returns a batch of the current format with some records of an old one."""
+    """Builds a batch in the current format from the given records of an old-format batch."""
     new_batch = build_batch(
         records,
         base_offset=batch.base_offset,

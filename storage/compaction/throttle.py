@@ -1,4 +1,4 @@
-"""Limits the I/O rate of a pass, and provides the points at which it can be stopped.
+"""Limits the I/O rate of a compaction pass, and provides the points at which the pass can be stopped.
 
 `log.cleaner.io.max.bytes.per.second` covers reads and writes together. Unused budget accumulates for up to a second.
 Kafka's counterpart: Throttler.
@@ -17,20 +17,26 @@ _NOTHING_SECONDS: Final = 1e-6
 
 
 class Throttle:
-    """`bytes_per_second` may change during the pass, with immediate effect. As in Kafka, 0 pauses the pass and a
-    negative value means no limit."""
+    """A limit on the bytes per second that compaction reads and writes.
+
+    `bytes_per_second` may change during the pass, with immediate effect. As in Kafka, 0 pauses the pass and a negative
+    value means no limit.
+    """
 
     def __init__(self, bytes_per_second: float, clock: Callable[[], float], sleep: Callable[[float], None]) -> None:
-        """`clock` gives seconds that never go back."""
+        """`clock` must be monotonic, and return seconds."""
         self.bytes_per_second = bytes_per_second
         self.clock = clock
         self._sleep = sleep
         self._owed = 0.0
-        """Bytes that were read or written too soon. Below 0 it is a credit."""
+        """The bytes read or written ahead of the rate limit. A negative value is unused budget."""
         self._known_at = clock()
 
     def spent(self, size: int) -> Iterator[None]:
-        """Accounts for `size` bytes, and sleeps as long as they ask for. Yields at least once."""
+        """Counts `size` bytes of I/O, and sleeps until the rate is within the limit.
+
+        Yields at least once, so that the caller can stop.
+        """
         self._let_time_pass()
         self._owed += size
         yield

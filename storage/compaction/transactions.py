@@ -21,7 +21,7 @@ class TransactionTracker:
         self._aborted: dict[int, AbortedTransaction] = {}
         """The aborted transactions open at the scan's position, by producer."""
         self._met: set[int] = set()
-        """Producers of transactions, aborted or not, of which the walk has met a batch."""
+        """The ids of the producers whose current transaction, aborted or not, has a batch that the scan has seen."""
         self.still_aborted: list[AbortedTransaction] = []
         """The entries that the transaction index still needs, because the scan has seen their batches. The caller takes
         them for each new segment."""
@@ -35,7 +35,7 @@ class TransactionTracker:
         return batch.producer_id in self._aborted
 
     def on_control_batch(self, batch: RecordBatch) -> bool:
-        """Records a control batch. Returns whether the log can do without it."""
+        """Records a control batch. Returns whether the batch is obsolete, so that compaction may remove it."""
         self._begin_up_to(batch.last_offset)
         record = next(batch.records(), None)
         if record is None:

@@ -138,8 +138,11 @@ class BatchChain:
         return Defect(Evidence.DAMAGED_BYTES, *place, first.problem, first.fault)
 
     def _check_offset(self, batch: RecordBatch) -> RecordBatch | _Problem:
-        """Judges a batch that does not begin at the expected offset. Returns the batch if it follows a plausible gap,
-        or the problem if its neighbours show that its offset is damaged."""
+        """Checks a batch that does not begin at the expected offset.
+
+        Returns the batch if it follows a plausible gap, or the problem if the neighbouring batches show that its offset
+        is damaged.
+        """
         if batch.base_offset < self.next_offset:
             return _Problem(f"a batch with the offsets {batch.base_offset} to {batch.last_offset} is behind later ones")
         following = self._peek(self.position)
@@ -185,7 +188,7 @@ class BatchChain:
         return None
 
     def _read(self, position: int) -> RecordBatch | _Problem:
-        """Returns the batch at a position, or its problem."""
+        """Returns the batch at a file position, or the reason why no valid batch is there."""
         if self._peeked is not None and self._peeked.position == position:
             return self._peeked
         try:

@@ -19,22 +19,28 @@ from protocol.records.batch import RecordBatch
 
 RANGES_PER_LOG: Final = 64
 RANGE_BYTES_MIN: Final = 128 << 10
-"""A digest has 8 bytes, so this keeps the traffic far below 0.1 % of a log."""
+"""The minimum number of log bytes per digest.
+
+A digest has 8 bytes, so this keeps the traffic far below 0.1 % of a log.
+"""
 RANGE_BYTES_MAX: Final = 64 << 20
-"""A range that a scrub could not compare by its digest is read again."""
+"""The maximum number of log bytes per digest. This limits how much is read again when a digest cannot be compared."""
 WHOLE_LOG_SHIFT: Final = 63
 _MASK: Final = 2**64 - 1
 
 
 def hash_batch(last_offset: int, crc: int) -> int:
-    """Different checksums at one offset always give different hashes."""
+    """Returns a 64-bit hash of a batch's last offset and checksum.
+
+    Different checksums at one offset always give different hashes.
+    """
     value = (last_offset * 0x9E3779B97F4A7C15 & _MASK) ^ crc
     value = (value ^ value >> 32) * 0xD6E8FEB86659FD93 & _MASK
     return value ^ value >> 32
 
 
 def choose_shift(offsets: int, size: int) -> int:
-    """Returns the binary logarithm of the ranges' width, for a log with so many offsets and bytes."""
+    """Returns log2 of the number of offsets per digest range, for a log with `offsets` offsets and `size` bytes."""
     range_bytes = min(max(size // RANGES_PER_LOG, RANGE_BYTES_MIN), RANGE_BYTES_MAX)
     return WHOLE_LOG_SHIFT if size <= range_bytes else (offsets * range_bytes // size).bit_length()
 
@@ -50,7 +56,7 @@ class LogDigests(msgspec.Struct, frozen=True, array_like=True, gc=False):
     end_offset: int
     shift: int
     sums: bytes
-    """Eight bytes for each range."""
+    """The digests, as eight bytes for each range of offsets."""
     unknown: tuple[int, ...] = ()
     """The numbers of the ranges that were damaged, or not read."""
 
@@ -70,7 +76,7 @@ class LogDigests(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class DigestLookup:
-    """Adds up the digests between any two boundaries."""
+    """Computes the combined digest of the offsets between any two range boundaries of a `LogDigests`."""
 
     def __init__(self, digests: LogDigests) -> None:
         self.numbers = {offset: number for number, offset in enumerate(digests.boundaries)}
@@ -79,7 +85,9 @@ class DigestLookup:
         self._unknown = frozenset(digests.unknown)
 
     def find_sum(self, start_offset: int, end_offset: int) -> int | None:
-        """Returns None if a part is unknown."""
+        """Returns the combined digest between two range boundaries, or None if a range in between was damaged or not
+        read.
+        """
         first, end = self.numbers[start_offset], self.numbers[end_offset]
         return self._totals[end] - self._totals[first] & _MASK if self._unknown.isdisjoint(range(first, end)) else None
 
@@ -92,7 +100,7 @@ class DigestBuilder:
         self.end_offset = max(start_offset, end_offset)
         self.shift = shift
         self.table = array("Q", bytes(16 * count_ranges(start_offset, end_offset, shift)))
-        """The digest and the bytes of each range."""
+        """Two numbers for each range of offsets: its digest and its size in bytes."""
         self._unknown: set[int] = set()
 
     def _number_of(self, offset: int) -> int:

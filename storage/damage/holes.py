@@ -30,7 +30,7 @@ class Evidence(Enum):
 
 
 class BatchFault(Enum):
-    """The reason why some bytes are no valid batch, as far as decisions depend on it."""
+    """Why some bytes are not a valid batch. Only the causes that are handled differently have their own value."""
 
     TORN = auto()
     """The file ends within the batch."""
@@ -42,11 +42,14 @@ class Verdict(Enum):
     """The reaction to a defect, which depends on how strong its evidence is."""
 
     HOLE = auto()
-    """Reads stop there until another replica has filled it, or an operator has accepted the loss."""
+    """Reads stop at the defect until it is repaired from another replica, or an operator accepts the loss."""
     COMPARE = auto()
     """The log is served as it is, and corrected if another replica has a record for each of the offsets."""
     REPORT = auto()
-    """The offsets are outside of the log, so replication decides. A replica that has to lead reports them."""
+    """The missing offsets lie outside the log, so normal replication handles them.
+
+    They are reported if this replica has to lead.
+    """
 
 
 VERDICTS: Final = {
@@ -79,7 +82,7 @@ class Defect(NamedTuple):
     position: int = 0
     end_position: int = 0
     problem: str = ""
-    """Only for messages."""
+    """A description of the damage, used only in messages."""
     fault: BatchFault = BatchFault.OTHER
 
     @property
@@ -92,7 +95,7 @@ class Defect(NamedTuple):
 
     @property
     def is_disk_fault(self) -> bool:
-        """Whether the file has bad bytes here. Otherwise the file, or its end, is absent."""
+        """Whether the segment file has damaged or unreadable bytes here, as opposed to being missing or cut short."""
         return self.evidence in (Evidence.DAMAGED_BYTES, Evidence.UNREADABLE)
 
     def __str__(self) -> str:
@@ -115,10 +118,11 @@ def check_holes(holes: Iterable[Defect], base_offset: int, size: int) -> None:
 
 
 class HoleError(ApiError):
-    """A read has reached a hole.
+    """A read has reached a hole: a range of offsets that is damaged or missing in this replica.
 
     Clients get KAFKA_STORAGE_ERROR, which makes them refresh their metadata and retry. Unlike a StorageError, this does
-    not take the log directory offline."""
+    not take the log directory offline.
+    """
 
     def __init__(self, cause: object) -> None:
         super().__init__(ErrorCode.KAFKA_STORAGE_ERROR, f"this replica cannot read {cause}")

@@ -24,7 +24,10 @@ RANGES_MAX: Final = 20
 
 
 def merge_ranges(ranges: Iterable[range]) -> list[range]:
-    """Returns at most RANGES_MAX ascending ranges with all those offsets. The last may then have others too."""
+    """Merges offset ranges into at most RANGES_MAX ascending ones.
+
+    To meet that limit, the last may include extra offsets.
+    """
     merged: list[range] = []
     for each in sorted(filter(None, ranges), key=lambda each: each.start):
         if merged and (each.start <= merged[-1].stop or len(merged) == RANGES_MAX):
@@ -35,7 +38,9 @@ def merge_ranges(ranges: Iterable[range]) -> list[range]:
 
 
 def find_other_records(log: Log, offsets: range, others: Sequence[RecordBatch]) -> list[range]:
-    """Returns those of the log's local offsets at which the batches have another record, or only one side has any."""
+    """Returns the ranges within `offsets` where the local log and `others` have different records, or only one has a
+    record.
+    """
     own = list(_read_batches(log, [offsets]))
     offsets = range(max(offsets.start, log.local_start_offset), offsets.stop)
     equal = {(each.base_offset, each.crc) for each in own} & {(each.base_offset, each.crc) for each in others}
@@ -53,8 +58,11 @@ def find_other_records(log: Log, offsets: range, others: Sequence[RecordBatch]) 
 
 
 def save_as_stray(log: Log, ranges: Sequence[range], *, are_strays_logs: bool) -> str | None:
-    """Copies the local batches with these offsets, and returns their folder, or None if there are none. The same
-    batches get the same folder, so a repeated call writes nothing. Raises DiskFullError."""
+    """Copies the local batches in `ranges` to a stray log, and returns its folder, or None if there are no such
+    batches.
+
+    The same batches get the same folder, so a repeated call writes nothing. Raises DiskFullError.
+    """
     files, digest, size = log.files, blake2b(digest_size=16), 0
     for batch in _read_batches(log, ranges):
         digest.update(batch.buffer)
@@ -78,7 +86,10 @@ def save_as_stray(log: Log, ranges: Sequence[range], *, are_strays_logs: bool) -
 
 
 def _check_space(log: Log, size: int) -> None:
-    """The records may take a part of the reserve, because tiering frees the disk only after they are saved."""
+    """Raises DiskFullError if saving `size` bytes would take more than half of the free space.
+
+    The records may use part of the disk reserve, because tiering frees the disk only after they are saved.
+    """
     total, free = log.space.measure()
     if total > 0 and size > free // 2:
         raise DiskFullError(log.log_dir, f"the kept records have {size} bytes, more than half of the free space")

@@ -32,7 +32,7 @@ from storage.segment import CLEANED, INDEX, LOG, SUFFIXES, SWAP, TIME_INDEX, TRA
 logger = logging.getLogger(__name__)
 
 _FOLDER_CHARACTERS_MAX: Final = 200
-"""A file name has at most 255."""
+"""How much of a folder's name goes into the name of a leftover file. A file name has at most 255 characters."""
 
 
 class LeftoverSearch:
@@ -105,9 +105,11 @@ class LeftoverSearch:
         return has_changed
 
     def _find_covered_end(self, previous: int, base_offset: int) -> int | None:
-        """Returns the end of the previous segment, if its intact batches reach into this one with the same records.
+        """Returns the end offset of segment `previous`, if it overlaps the segment at `base_offset` with the same
+        records.
 
-        Segments also overlap if a bit of an offset has flipped, or if a crash has undone a truncation."""
+        Segments also overlap if a bit of an offset has flipped, or if a crash has undone a truncation.
+        """
         newest_ms, newest_delta = read_last_entry(self._files, self._path(previous, TIME_INDEX), TIME_INDEX_ENTRY)
         if not newest_ms or self._read_end(previous) <= base_offset:
             return None  # Without a time index it was never sealed, so compaction has not written it.
@@ -130,7 +132,10 @@ class LeftoverSearch:
         return end_offset if is_offset_confirmed else None
 
     def _keep_uncovered(self, base_offset: int, end_offset: int) -> bool:
-        """Copies what the segment has from `end_offset` on into a new segment. Returns whether there is anything."""
+        """Copies the segment's batches from `end_offset` on into a new segment.
+
+        Returns whether a new segment was written.
+        """
         size = self._size(base_offset)
         start = 0
         for found in self._scan(base_offset) if size else ():

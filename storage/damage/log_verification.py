@@ -24,13 +24,13 @@ from storage.transaction_index import AbortedTransaction
 
 
 class SegmentReport(NamedTuple):
-    """The result of verifying one segment. If it has holes, neither doubts nor wrong indexes are reported."""
+    """The result of verifying one segment. If the segment has holes, no other problems are reported."""
 
     holes: list[Defect]
     doubts: list[Defect]
     has_wrong_indexes: bool
     aborted: list[AbortedTransaction]
-    """What the transaction index should have."""
+    """The aborted transactions that the segment's transaction index should list."""
 
 
 def shows_compaction(segments: Sequence[Segment]) -> bool:
@@ -87,11 +87,16 @@ class LogVerifier:
         self._bypasses_cache = bypasses_cache
         self._previous: Segment | None = None
         self._open: dict[int, int] | None = None
-        """The transactions at the end of the previous segment; None if a hole hides them."""
+        """The first offset of each transaction that is open after the previous segment, by producer id.
+
+        None if damage makes them unknown.
+        """
         self.report = SegmentReport([], [], False, [])
 
     def require_intact(self, segment: Segment, end_offset: int) -> None:
-        """Raises HoleError if compacting or copying the closed segment would make its damage permanent."""
+        """Verifies a closed segment, and raises HoleError if it is damaged: compacting or copying it would make that
+        permanent.
+        """
         deque(self.steps(segment, segment.size, end_offset), 0)
         if self.report.holes or self.report.has_wrong_indexes:
             self._log.suspect(segment.base_offset)
@@ -169,7 +174,10 @@ class LogVerifier:
         self.report = SegmentReport(holes, [] if holes else check.doubts, is_wrong and not holes, check.aborted)
 
     def _require_readable_disk(self) -> None:
-        """Raises OSError if an unrelated file is unreadable too. Then the disk has failed, not just a sector."""
+        """Checks that the disk still works by reading an unrelated file.
+
+        An OSError means that more than one sector has failed.
+        """
         with suppress(FileNotFoundError):
             open_uncached(self._log.files, f"{self._log.log_dir}/{META_PROPERTIES}").pread(1, 0)
 

@@ -1,4 +1,7 @@
-"""Compares intact batches of two replicas. If they differ, each is of another history, and no repair may choose."""
+"""Compares the intact batches of two replicas.
+
+If they differ, the replicas have diverged, and a repair must not choose between them.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ class OtherRecordsError(Exception):
 
 
 def read_intact_batches(segment: Segment, defect: Defect) -> Iterator[RecordBatch]:
-    """Yields the batches of a defect in which only leader epochs are in question. This blocks on the disk."""
+    """Yields the intact batches in a defect whose only problem is a suspect leader epoch. This blocks on the disk."""
     if defect.evidence is Evidence.OTHER_EPOCH or defect.fault is BatchFault.WRONG_EPOCH:
         chain = BatchChain(segment.file(), defect.end_position, defect.start_offset, defect.end_offset)
         chain.position = defect.position
@@ -25,13 +28,19 @@ def read_intact_batches(segment: Segment, defect: Defect) -> Iterator[RecordBatc
 
 
 def check_replacement(segment: Segment, defect: Defect, fetched: Sequence[RecordBatch]) -> None:
-    """Raises OtherRecordsError unless the fetched batches have the records that are intact within the defect."""
+    """Checks that the batches fetched for a repair agree with the defect's intact records.
+
+    Raises OtherRecordsError if not.
+    """
     for local in read_intact_batches(segment, defect):
         check_same_records(local, fetched)
 
 
 def check_same_records(local: RecordBatch, others: Iterable[RecordBatch]) -> None:
-    """Raises OtherRecordsError if they differ at an offset that both have. Compaction may have removed any record."""
+    """Raises OtherRecordsError if `local` and `others` have different records at the same offset.
+
+    Offsets that only one side has are ignored, because compaction may have removed any record.
+    """
     for other in others:
         overlaps = other.base_offset < local.next_offset and local.base_offset < other.next_offset
         if overlaps and (other.base_offset, other.crc) != (local.base_offset, local.crc):

@@ -29,7 +29,7 @@ from storage.segment import Segment
 RECORDS_MAX: Final = 4096
 RECORD_READ_BYTES: Final = 1 << 20
 READ_BYTES_MAX: Final = 256 << 20
-"""Only a damaged index or length leads to more, since no batch is that large."""
+"""The maximum size of one read. No batch is this large, so a larger size means a damaged index or batch length."""
 
 
 class RangeDigest(msgspec.Struct, frozen=True, array_like=True, tag="digest", gc=False):
@@ -38,7 +38,7 @@ class RangeDigest(msgspec.Struct, frozen=True, array_like=True, tag="digest", gc
     sum: int
     size: int
     first_offset: int
-    """Where the first batch begins, if that is before the range. Otherwise the range's start."""
+    """The base offset of the first batch if that batch begins before the range, and otherwise the range's start."""
 
 
 class RecordHash(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -50,7 +50,7 @@ class RecordHash(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class RangeRecords(msgspec.Struct, frozen=True, array_like=True, tag="records", gc=False):
-    """All records between two offsets."""
+    """The hashes of all records between two offsets."""
 
     start_offset: int
     end_offset: int
@@ -59,11 +59,14 @@ class RangeRecords(msgspec.Struct, frozen=True, array_like=True, tag="records", 
 
 class UnreadableRange(msgspec.Struct, frozen=True, array_like=True, tag="unreadable", gc=False):
     end_offset: int
-    """Where reading may continue."""
+    """The offset after the unreadable range, from which reading may continue."""
 
 
 def read_digest(log: ReadableLog, start_offset: int, end_offset: int, max_bytes: int) -> RangeDigest | UnreadableRange:
-    """Returns the digest of the range. After about `max_bytes`, it ends early."""
+    """Reads a range of offsets from the disk, and returns its digest.
+
+    The range is cut short after about `max_bytes`.
+    """
     digests = DigestBuilder(start_offset, end_offset, WHOLE_LOG_SHIFT)
     first_offset = offset = start_offset
     for segment, segment_end in _list_segments(log, start_offset, end_offset):
@@ -91,7 +94,10 @@ def read_digest(log: ReadableLog, start_offset: int, end_offset: int, max_bytes:
 
 
 def read_records(log: ReadableLog, start_offset: int, end_offset: int) -> RangeRecords | UnreadableRange:
-    """Returns the hashes of the range's records. It ends early at RECORDS_MAX, or with a segment."""
+    """Returns a hash of each record in a range of offsets.
+
+    The range is cut short at RECORDS_MAX or at the end of a segment.
+    """
     for segment, segment_end in _list_segments(log, start_offset, end_offset):
         with suppress(OSError, ApiError, DecodeError):
             return _hash_records(log, segment, segment_end, start_offset, min(segment_end, end_offset))
@@ -100,7 +106,7 @@ def read_records(log: ReadableLog, start_offset: int, end_offset: int) -> RangeR
 
 
 def hash_record(record: Record, *, is_control: bool) -> int:
-    """Covers what a consumer gets, and nothing that compaction or compression can change."""
+    """Hashes the parts of a record that a consumer sees, and nothing that compaction or compression can change."""
     content = encode_record(0, 0, record.key, record.value, record.headers)
     return int.from_bytes(blake2b(pack(">q?", record.timestamp, is_control) + content, digest_size=8).digest())
 
@@ -165,7 +171,10 @@ def _read(log: ReadableLog, segment: Segment, start_offset: int, end_offset: int
 
 
 def _find_position(segment: Segment, offset: int) -> int:
-    """Unlike `Segment.position_of`, this leaves the positions that fetches rely on alone."""
+    """Returns the file position of the first batch that ends at or after `offset`, or the segment's size.
+
+    Unlike `Segment.position_of`, this does not change the cached positions that fetches rely on.
+    """
     size = segment.size
     place = segment.find(offset)
     return size if place is None else place.position

@@ -23,15 +23,18 @@ from storage.segment import CLEANED, Segment
 
 COPIED_BYTES: Final = 1 << 20
 RESERVES_KEPT: Final = 4
-"""People delete segments because the disk is full. A repair must not fill it again."""
+"""The free space that a repair must leave, in multiples of the disk reserve.
+
+People delete segments because the disk is full, and a repair must not fill it again.
+"""
 
 
 class BadCopyError(Exception):
-    """The copy has new damage when it is read back."""
+    """The repaired copy of a segment showed new damage when it was read back."""
 
 
 def measure_space_for_copies(space: DiskSpace) -> int | None:
-    """Returns how many bytes copies may take, or None if the file system does not tell."""
+    """Returns how many bytes repaired segment copies may use, or None if the file system reports no size."""
     total, free = space.measure()
     return free - RESERVES_KEPT * space.reserved_bytes if total > 0 else None
 

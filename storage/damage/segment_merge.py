@@ -52,8 +52,10 @@ class SegmentMerge:
     """Writes one segment's copy from two ordered streams of batches: the local ones, and those of the source."""
 
     def __init__(self, old: Segment, copy: SegmentCopy, dependent: range, clean_end: int) -> None:
-        """Within `dependent`, local data batches that the source lacks are dropped. `clean_end` is how far this log has
-        been compacted; below it, no local batch needs a local tombstone any more."""
+        """`dependent` are the offsets at which local data batches are dropped if the source replica lacks them.
+
+        `clean_end` is how far this log has been compacted; below it, no local batch needs a local tombstone any more.
+        """
         self._holes = old.holes
         self._copy = copy
         self._dependent = dependent
@@ -63,7 +65,10 @@ class SegmentMerge:
         self._next_offset = 0
 
     def add(self, found: Sequence[RecordBatch] | range) -> None:
-        """Takes the source's next batches, or offsets that it cannot read."""
+        """Merges the source replica's next batches into the copy.
+
+        A `range` stands for offsets that the source cannot read.
+        """
         copy = self._copy
         if not isinstance(found, range):
             return copy.append_batches(self._merge(found))
@@ -75,7 +80,7 @@ class SegmentMerge:
         copy.append_batches(self._take_local(found.stop, range(0)))
 
     def finish(self, end_offset: int) -> None:
-        """Copies the remaining local batches below this offset, of which the source has none."""
+        """Copies the remaining local batches below `end_offset`, once the source replica has no more batches there."""
         self._copy.append_batches(self._take_local(end_offset, self._dependent))
 
     def _take_local(self, end_offset: int, removed: range) -> Iterator[RecordBatch]:

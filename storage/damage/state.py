@@ -8,10 +8,10 @@ from storage.damage.holes import Defect, Verdict
 
 
 class LostStart(NamedTuple):
-    """The first segments that a log has given up. It remembers them, because their files may be put back."""
+    """The first segments of a log, whose files were lost. The log remembers them, because the files may be put back."""
 
     log_start_offset: int
-    """Before the loss. Earlier records were deleted on purpose."""
+    """The log start offset before the loss. Earlier records were deleted on purpose."""
     segments: tuple[int, ...]
 
 
@@ -22,20 +22,23 @@ class DamageState:
     keep them."""
 
     missing: Defect | None = None
-    """The last offsets that were found missing, on evidence that is too weak for a hole. Readers skip them."""
+    """The most recently found range of offsets that seems to be missing.
+
+    The evidence is too weak to stop reads, so readers skip it.
+    """
     _missing_until = 0
     shared_gaps: frozenset[int] = frozenset()
-    """The segments before which all replicas skip offsets, as after compaction or an accepted loss."""
+    """The end offsets of the gaps that all replicas share, as after compaction or an accepted loss."""
     is_being_merged = False
     """Whether a repair has begun to merge the compacted segments with those of another replica."""
     accepted: tuple[Defect, ...] = ()
-    """The offsets that the only replica has given up since the node started; see lost_ends.py."""
+    """The losses that the partition's only replica has accepted since the node started; see lost_ends.py."""
     _lost_start: LostStart | None = None
     _lost_start_until = 0
     recorded_end = 0
     """The highest offset that the recovery point, a producer snapshot or a leader epoch named before the load."""
     has_lost_active_segment = False
-    """Whether the manifest showed at the load that another segment had followed the last one."""
+    """Whether the log's newest segment was found missing at the load, according to the manifest."""
 
     def note_missing(self, defect: Defect, local_start_offset: int) -> None:
         """Records offsets that seem to be missing, so that the repair service compares or reports them."""
@@ -48,11 +51,13 @@ class DamageState:
         return self.missing if log_start_offset < self._missing_until else None
 
     def clear_missing(self) -> None:
-        """Ends the report, because the offsets are copied from another replica, or given up."""
+        """Stops reporting the missing offsets, because they are copied from another replica, or their loss was
+        accepted.
+        """
         self.missing = None
 
     def confirm_gap(self, gap: Defect, log_start_offset: int) -> None:
-        """Ends the report of a gap that the other replicas have too."""
+        """Records that the other replicas have the same gap, and stops reporting it as missing."""
         assert gap.verdict is Verdict.COMPARE, gap
         self.shared_gaps = frozenset(each for each in (*self.shared_gaps, gap.end_offset) if each > log_start_offset)
         if self.missing == gap:
@@ -67,7 +72,7 @@ class DamageState:
         self.accepted = (*(each for each in self.accepted if each.evidence is not loss.evidence), loss)
 
     def note_lost_start(self, lost: LostStart, local_start_offset: int) -> None:
-        """Remembers those of the segments that are still absent."""
+        """Remembers the lost first segments that still lie before `local_start_offset`."""
         absent = tuple(each for each in lost.segments if each < local_start_offset)
         self._lost_start = lost._replace(segments=absent) if absent else None
         self._lost_start_until = local_start_offset

@@ -15,7 +15,7 @@ def open_uncached(files: Files, path: str) -> PositionalReader:
 
 
 def read_uncached(file: File) -> PositionalReader:
-    """Takes over a file that nothing else uses."""
+    """Returns a reader of the file that bypasses the page cache. Nothing else may use `file` afterwards."""
     file.bypass_cache()
     return file if file.fileno() < 0 else _AlignedReader(file)  # A simulated disk needs no alignment.
 

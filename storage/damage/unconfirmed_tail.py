@@ -19,7 +19,7 @@ from protocol.wire import Buffer
 
 class UnconfirmedTail(NamedTuple):
     previous_end: int
-    """The offset after the batch before it."""
+    """The offset after the last batch before the unconfirmed tail."""
     base_offset: int
     next_offset: int
     leader_epoch: int

@@ -16,9 +16,12 @@ from storage.failures import UNREADABLE
 from storage.files import BLOCK_BYTES, PositionalReader, ReadableFiles
 
 UNREADABLE_BLOCKS_MAX: Final = 64
-"""In one read, which is usually a megabyte."""
+"""The most unreadable blocks that one read, usually of a megabyte, tolerates before it raises the disk's error."""
 _FILLER: Final = b"\xba\xd5\xec\xf0" * (BLOCK_BYTES // 4)
-"""Each byte has its top bit set, so any number that begins in it is negative."""
+"""The bytes that stand in for an unreadable block.
+
+Each has its top bit set, so any number that begins in them is negative.
+"""
 
 
 class TolerantReader:
@@ -83,7 +86,9 @@ def read_whole_file(files: ReadableFiles, path: str) -> bytes:
 
 
 def require_readable_folder(files: ReadableFiles, directory: str) -> None:
-    """Raises OSError if no file in the folder can be read, which one bad sector does not explain."""
+    """Raises OSError if none of the folder's files can be read, which points to a failed disk rather than a bad
+    sector.
+    """
     errors = []
     for name in files.list_dir(directory):
         try:

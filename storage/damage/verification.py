@@ -26,7 +26,10 @@ from storage.time_index import NO_TIMESTAMP, TimeIndex
 from storage.transaction_index import AbortedTransaction
 
 DOUBTS_MAX: Final = 8
-"""More gaps in one segment are the work of compaction, and more epochs in doubt point to a wrong checkpoint."""
+"""The most gaps or suspect epochs that are reported for one segment.
+
+More gaps are the work of compaction, and more suspect epochs point to a wrong checkpoint.
+"""
 _NEW_TRANSACTIONS: Final = array("q", bytes(16 * 64))
 """Room for the transactions that begin during one call of the fast path."""
 _NO_DIGESTS: Final = DigestBuilder(0, 0, 0)
@@ -64,10 +67,13 @@ class SegmentVerification:
         self.last_epoch_start: RecordBatch | None = None
         """The first batch with the leader epoch of the last one."""
         self.has_wrong_entries = False
-        """Concerns the offset index and the time index. Like the next two, it means nothing if there are holes."""
+        """Whether the offset index or the time index contradicts the batches.
+
+        If the segment has holes, this means nothing, and neither do the results on transactions.
+        """
         self.aborted: list[AbortedTransaction] = []
         self.open_transactions: dict[int, int] = {}
-        """The first offset by producer id."""
+        """The first offset of each open transaction, by producer id."""
 
     def expect_indexes(self, offset_index: OffsetIndex, time_index: TimeIndex) -> None:
         self._offset_index = offset_index
@@ -83,7 +89,7 @@ class SegmentVerification:
         self._may_be_removed = may_be_removed
 
     def collect_digests(self, digests: DigestBuilder) -> None:
-        """Adds each valid batch to the digests."""
+        """Makes the verification add each valid batch to `digests`."""
         self._digests = digests
 
     @property

@@ -39,7 +39,10 @@ _CREDENTIAL_PROBLEMS: Final = {
 
 
 def translate(error: Exception, location: StoreLocation, action: str, source: str, server: str) -> StoreError:
-    """`action` is a phrase such as "read KEY", `source` names the credentials, and `server` the endpoint."""
+    """Converts an obstore error into a StoreError that names the cause.
+
+    `action` is a phrase such as "read KEY", `source` names the credentials, and `server` the endpoint.
+    """
     full_text, kind = str(error), type(error).__name__
     text = full_text.partition("\n\nDebug source")[0]
     code = _find(r"<Code>(\w+)</Code>", text)

@@ -37,10 +37,10 @@ from storage.remote.location import StoreLocation
 from storage.remote.object_store import ObjectInfo
 
 PART_BYTES: Final = 5 << 20
-"""S3's minimum. Its 10,000 parts are enough for any segment."""
+"""The part size of multipart uploads. It is S3's minimum, and S3's 10,000 parts are enough for any segment."""
 _PARTS_IN_FLIGHT: Final = 2
 _SMALL_BYTES: Final = 64 << 10
-"""An upload up to this size is sent at once on any link, and has the timeouts of other requests."""
+"""The largest upload that uses the timeouts of ordinary requests, because even a slow link sends it at once."""
 _SLOWEST_BYTES_PER_SECOND: Final = 4 << 10
 _KEYS_PER_REQUEST: Final = 1000
 _RELOAD_KEYS_S: Final = 10
@@ -64,7 +64,10 @@ class CloudStore:
         self._store = self._client(is_for_large_bodies=False)
 
     def _client(self, *, is_for_large_bodies: bool) -> _Store:
-        """With large bodies, `idle_connections.py` replaces the timeout."""
+        """Returns a cached obstore client.
+
+        The client for large bodies has a long timeout, and relies on `idle_connections.py` instead.
+        """
         has_checksums = self._needs_checksums
         if (key := (is_for_large_bodies, has_checksums)) not in self._clients:
             options = (_upload_options if is_for_large_bodies else _options)(self._location, self._endpoint)

@@ -39,7 +39,9 @@ _AZURE_IDS: Final = (
     ("AZURE_TENANT_ID", "AZURE_STORAGE_TENANT_ID", "AZURE_AUTHORITY_ID", "AZURE_STORAGE_AUTHORITY_ID"),
 )
 _Variables = Mapping[str, tuple[tuple[str, ...], ...]]
-"""The variable that chooses each source, in order of precedence, with the others that it needs in any spelling."""
+"""Maps the environment variable that selects each credential source, in order of precedence, to the other variables
+that the source needs, each with its alternative names.
+"""
 _CREDENTIAL_VARIABLES: Final[Mapping[str, _Variables]] = {
     "s3": {"AWS_ACCESS_KEY_ID": (("AWS_SECRET_ACCESS_KEY",),), "AWS_WEB_IDENTITY_TOKEN_FILE": (("AWS_ROLE_ARN",),)},
     "gs": {
@@ -86,15 +88,20 @@ class AwsKeys(NamedTuple):
 
 class CredentialSource(NamedTuple):
     name: str
-    """It completes "the credentials from ..."."""
+    """The source's name, as it appears in messages after "the credentials from"."""
     load_aws_keys: Callable[[], AwsKeys] | None = None
-    """Returns the current keys, or raises StoreAccessError. It is None if obstore finds the credentials itself."""
+    """A function that returns the current AWS keys, or raises StoreAccessError.
+
+    None if obstore finds the credentials itself.
+    """
     google_file: str | None = None
 
 
 @contextmanager
 def only_variables_of(source: CredentialSource, scheme: str) -> Iterator[None]:
-    """Hides the other sources from obstore, which reads the environment only while it opens a store."""
+    """Temporarily hides the environment variables of all other credential sources. obstore reads them only while it
+    opens a store.
+    """
     names = {*_CREDENTIAL_VARIABLES[scheme], *_CONTAINER_VARIABLES} - {source.name}
     if source.name != "AWS_ACCESS_KEY_ID":
         names.add("AWS_SECRET_ACCESS_KEY")
@@ -115,7 +122,7 @@ def endpoint_of(location: StoreLocation, environ: Mapping[str, str]) -> str | No
 
 
 def choose_source(location: StoreLocation, environ: Mapping[str, str]) -> CredentialSource:
-    """Returns the first source that is configured. Raises StoreAccessError if none can work."""
+    """Returns the first configured source of credentials for a store. Raises StoreAccessError if none can work."""
     source = _aws_source(location, environ) if location.scheme == "s3" else _other_source(location, environ)
     if source is not None:
         return source

@@ -93,5 +93,5 @@ def _rsa(path: str) -> Any:
 
 @lru_cache(maxsize=32)
 def _import_key(pem: bytes) -> RSA.RsaKey:
-    """Caches the key, because the import tests its primes."""
+    """Parses an RSA key. The result is cached, because parsing tests the key's primes, which is slow."""
     return RSA.import_key(pem)

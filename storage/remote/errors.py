@@ -24,7 +24,10 @@ class StoreProcessError(StoreUnavailableError):
 
 
 class ChecksumRequiredError(StoreUnavailableError):
-    """The bucket has Object Lock. All further uploads of this process have the checksum that it demands."""
+    """The bucket has Object Lock, and rejected an upload without a checksum.
+
+    This process adds checksums to all further uploads.
+    """
 
 
 class StoreAccessError(StoreError):
@@ -64,7 +67,10 @@ class CorruptObjectError(DamagedCopyError):
 
 
 class PartlyCorruptError(CorruptObjectError):
-    """Parts of a range fail their authentication. `data` is the range, and is authentic outside of `holes`."""
+    """Parts of a range of an encrypted object fail authentication.
+
+    `data` holds the range, and is authentic outside of `holes`.
+    """
 
     def __init__(self, message: str, data: bytes = b"", holes: Sequence[range] = ()) -> None:
         super().__init__(message)

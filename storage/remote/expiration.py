@@ -16,7 +16,7 @@ from storage.remote.segment_metadata import RemoteSegment
 
 
 class LocalPart(NamedTuple):
-    """The end of a log, from the first offset that is not known to be copied."""
+    """The start offset and size of the part of a log that is not known to be in remote storage."""
 
     start_offset: int
     size: int
@@ -67,7 +67,9 @@ def _is_too_old(segment: RemoteSegment, config: LogConfig, now_ms: int) -> bool:
 def _log_segments(
     segments: Iterable[RemoteSegment], lineage: Lineage, offset: int
 ) -> Iterator[tuple[RemoteSegment, int]]:
-    """Yields the log's segments from the offset on, each with its size less the share that an earlier one has too."""
+    """Yields the log's remote segments from `offset` on, each with its size minus the part that overlaps an earlier
+    segment.
+    """
     covered = 0
     for segment in segments:
         end_offset = segment.end_offset + 1

@@ -37,7 +37,10 @@ _ACCESS_ERRORS: Final = (errno.EACCES, errno.EPERM, errno.EROFS, errno.ENOTDIR)
 
 
 class FolderStore:
-    """The store on any `Files`. Its conditional create excludes only this process; see `DiskFolderStore`."""
+    """An object store in a folder of any `Files`.
+
+    Its `create` is atomic only within this process; see `DiskFolderStore`.
+    """
 
     def __init__(self, files: Files, location: StoreLocation) -> None:
         self._files = files
@@ -195,7 +198,10 @@ class FolderStore:
 
 
 class DiskFolderStore(FolderStore):
-    """The store on the host's file system, which several processes or hosts may share, or may only read."""
+    """An object store in a folder on the host's file system.
+
+    It may be shared by several processes or hosts, or be read-only.
+    """
 
     def __init__(self, files: DiskFiles, location: StoreLocation) -> None:
         super().__init__(files, location)

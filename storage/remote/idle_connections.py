@@ -27,7 +27,10 @@ class IdleConnectionMonitor:
         self.is_enabled = False
         self._lock = threading.Lock()
         self._timeouts_s: list[float] = []
-        """Of the running uploads. The longest applies, because a connection cannot be told from another."""
+        """The timeouts of the running uploads.
+
+        The longest applies to all, because connections cannot be matched to uploads.
+        """
         self._thread: threading.Thread | None = None
 
     @contextmanager
@@ -55,7 +58,9 @@ class IdleConnectionMonitor:
             time.sleep(timeout_s / _CHECKS_PER_TIMEOUT)
 
     def _timeout_s(self) -> float | None:
-        """Returns None once no upload is running, and the thread then ends."""
+        """Returns the longest timeout of the running uploads, or None if there are none, which ends the monitor's
+        thread.
+        """
         with self._lock:
             if not self._timeouts_s:
                 self._thread = None

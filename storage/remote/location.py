@@ -26,7 +26,7 @@ class StoreLocation:
     bucket: str
     """The bucket, the Azure container, or the absolute path of the folder."""
     prefix: str = ""
-    """It precedes every key as it is. A prefix from a URL ends with a slash."""
+    """The text that is put unchanged before every key. A prefix from a URL ends with a slash."""
     endpoint: str | None = None
     region: str | None = None
     path_style: bool | None = None
@@ -34,7 +34,7 @@ class StoreLocation:
     storage_class: str | None = None
     verify_certificate: bool = True
     timeout_s: float = 30.0
-    """The longest silence of the server during a request."""
+    """How long a request may wait without any data from the server."""
     profile: str | None = None
     credentials_file: str | None = None
     instance_credentials: bool = False

@@ -1,4 +1,6 @@
-"""Finds and checks the remote segment after which a log continues, and the state with which it does."""
+"""Finds and checks the remote segment after which a local log is restarted, and reads the leader epochs and
+producers for that.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +50,10 @@ def state_at_end(segment: RemoteSegment, indexes: SegmentIndexes) -> tuple[Linea
 
 @dataclass(frozen=True, slots=True)
 class FindCopyDamage:
-    """Returns why a log could not be read from the segment or continue after it; an empty text if it could."""
+    """A store job that checks whether a remote segment can be read, and a log restarted after it.
+
+    Returns the problem, or an empty string.
+    """
 
     segment: RemoteSegment
     key_pairs: tuple[KeyPair, ...]

@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple
 from storage.remote.errors import CorruptObjectError
 
 INDEX_NAMES: Final = ("offset", "timestamp", "producerSnapshot", "leaderEpoch", "transaction")
-"""In their order in the `.indexes` object. Only the last may be missing."""
+"""The names of a segment's indexes, in their order in the `.indexes` object. Only the last may be missing."""
 _INT32_MAX: Final = 2**31 - 1
 
 
@@ -64,7 +64,9 @@ class Manifest(NamedTuple):
 
 
 def encode_manifest(manifest: Manifest, segment_fields: Mapping[str, object], chunk_overhead: int) -> bytes:
-    """`chunk_overhead` is the number of bytes that encryption adds to a chunk."""
+    """Encodes a remote segment's manifest as JSON. `chunk_overhead` is the number of bytes that encryption adds to a
+    chunk.
+    """
     positions = manifest.chunk_positions
     chunk_index: dict[str, object] = {
         "type": "variable" if manifest.is_compressed else "fixed",
@@ -92,7 +94,7 @@ def encode_manifest(manifest: Manifest, segment_fields: Mapping[str, object], ch
 
 
 def decode_manifest(data: bytes, key: str) -> Manifest:
-    """Raises CorruptObjectError, which names `key`."""
+    """Decodes a remote segment's manifest. Raises CorruptObjectError, which names `key`, if it is invalid."""
     try:
         return _decode(json.loads(data))
     except KeyError as error:
@@ -149,7 +151,9 @@ def _decode_positions(chunk_index: Any, count: int) -> tuple[Sequence[int], int]
 
 
 def encode_chunk_sizes(sizes: Sequence[int]) -> bytes:
-    """| count u32 | base u32 | width u8 | all sizes but the last, minus base, `width` bytes each | last size u32 |
+    """Encodes the stored sizes of a segment's chunks for its manifest.
+
+    | count u32 | base u32 | width u8 | all sizes but the last, minus base, `width` bytes each | last size u32 |
 
     With one chunk only the count and the last size are written, and with none only the count.
     """

@@ -15,7 +15,8 @@ class ObjectInfo(NamedTuple):
 
 
 class ObjectStore(Protocol):
-    """Keys are relative to the prefix of the store's location, with `/` between their parts.
+    """The blocking interface to a bucket or folder of objects. Keys are relative to the location's prefix, with `/`
+    between their parts.
 
     All methods raise StoreError, and are thread-safe. An object appears whole or not at all, and is durable when the
     write returns.
@@ -29,7 +30,10 @@ class ObjectStore(Protocol):
         ...
 
     def create(self, key: str, data: Buffer) -> None:
-        """Creates a small object, or raises ObjectExistsError. Some S3 servers ignore the condition."""
+        """Creates a small object only if its key is free, and otherwise raises ObjectExistsError.
+
+        Some S3 servers ignore the condition.
+        """
         ...
 
     def get(self, key: str) -> bytes: ...
@@ -39,7 +43,10 @@ class ObjectStore(Protocol):
         ...
 
     def get_at_most(self, key: str, position: int, size: int) -> Buffer:
-        """Returns fewer bytes if the object ends earlier. If that leaves none, it may raise CorruptObjectError."""
+        """Reads up to `size` bytes of an object from `position`.
+
+        If the object ends before `position`, it may raise CorruptObjectError.
+        """
         ...
 
     def list(self, prefix: str = "", start_after: str = "") -> Iterator[ObjectInfo]:
@@ -47,7 +54,7 @@ class ObjectStore(Protocol):
         ...
 
     def delete(self, keys: Iterable[str]) -> None:
-        """Deletes objects. A missing one is no error."""
+        """Deletes the objects, ignoring any that do not exist."""
         ...
 
     def copy(self, source: str, target: str) -> None:

@@ -37,8 +37,10 @@ PartitionKey = tuple[Uuid, int]
 
 
 class Lineage(NamedTuple):
-    """A log's leader epochs with their start offsets, and its end. Records before the first epoch, which have a format
-    without epochs, count as part of it."""
+    """A log's history: its leader epochs with their start offsets, and its end offset.
+
+    Old-format records before the first epoch count as part of that epoch.
+    """
 
     epochs: Sequence[tuple[int, int]]
     end_offset: int
@@ -55,11 +57,13 @@ class Lineage(NamedTuple):
         return ((self.epochs[first][0], start_offset), *later)
 
     def includes(self, segment: RemoteSegment) -> bool:
-        """Whether all records of the segment are this log's."""
+        """Whether all records of the remote segment belong to this log's history."""
         return self.epoch_at(segment.end_offset) == segment.last_epoch
 
     def common_end(self, segment: RemoteSegment) -> int:
-        """Returns the offset up to which the segment's records are this log's; its start offset if none is."""
+        """Returns the offset at which the remote segment ends or diverges from this log; its start offset if they
+        share no record.
+        """
         segment_end = segment.end_offset + 1
         for epoch, start_offset in reversed(segment.leader_epochs):
             slot = bisect_left(self.epochs, epoch, key=_EPOCH)
@@ -96,10 +100,13 @@ class RemotePartition:
         self._with_aborts: list[RemoteSegment] = []
         """The finished segments that may have abort markers, by start offset."""
         self._longest = 0
-        """No segment spans more offsets."""
+        """An upper bound on the offset span of any finished segment, which limits searches."""
 
     def apply(self, event: SegmentEvent) -> bool:
-        """Returns False for an event that changes nothing: a repeated or late write, or an invalid transition."""
+        """Applies a segment's metadata event.
+
+        Returns False if it changes nothing: a repeated or late write, or an invalid transition.
+        """
         known = self.by_id.get(event.id)
         if not isinstance(event, SegmentUpdate):
             if known is not None or event.state is not SegmentState.COPY_STARTED:
@@ -173,7 +180,7 @@ class RemotePartition:
                 yield segment
 
     def drop_replaced_copies(self, is_damaged: Callable[[RemoteSegment], object]) -> None:
-        """Forgets the damaged segments whose first and last records others have too."""
+        """Drops each damaged remote segment whose first and last records are also in another segment."""
         for segment in self.finished.copy():
             lineage = Lineage(segment.leader_epochs, segment.end_offset + 1)
             ends = segment.start_offset, segment.end_offset
@@ -206,9 +213,12 @@ def _remove_sorted(segments: list[RemoteSegment], segment: RemoteSegment, key: C
 class RemoteLogState:
     def __init__(self) -> None:
         self.partitions: dict[PartitionKey, RemotePartition] = {}
-        """Only partitions with segments."""
+        """The remote segments of each partition that has any."""
         self.deleted_ends: dict[PartitionKey, int] = {}
-        """The end of the last finished segment that a leader has deleted. Its log started there or later."""
+        """For each partition, the end offset of the last finished segment that a leader has deleted.
+
+        The log started there or later.
+        """
 
     def partition(self, topic_id: Uuid, partition: int) -> RemotePartition:
         """Returns the partition's current state, which the caller must not keep across later events."""

@@ -22,7 +22,10 @@ class RemotePart(NamedTuple):
     start_offset: int
     """The log start offset, raised over the offsets that are known to be deleted."""
     readable_from: int
-    """Finished segments have all offsets from here to the local start. Above `start_offset`, it is a gap's end."""
+    """The offset from which finished remote segments cover everything up to the local start.
+
+    If it exceeds `start_offset`, there is a gap before it.
+    """
     unreferenced: list[RemoteSegment]
     """The segments with records that are not this log's, usually because an unclean election has discarded them."""
 
@@ -30,8 +33,11 @@ class RemotePart(NamedTuple):
 def inspect_remote_part(
     finished: Sequence[RemoteSegment], lineage: Lineage, start_offset: int, local_start: int, deleted_end: int
 ) -> RemotePart:
-    """`finished` is sorted by end offset, and a leader has deleted segments up to `deleted_end`. The lineage must have
-    an epoch."""
+    """Works out a log's leader epochs and readable range from its finished remote segments.
+
+    `finished` is sorted by end offset, and a leader has deleted segments up to `deleted_end`. The lineage must have an
+    epoch.
+    """
     epochs, readable_from = _trace_back(finished, lineage, start_offset, local_start)
     # The epochs are cut off whenever the start moves, so their beginning is a second record of it.
     epochs_start = lineage.epochs[0][1]

@@ -19,7 +19,7 @@ LOG_SUFFIX: Final = ".log"
 INDEXES_SUFFIX: Final = ".indexes"
 MANIFEST_SUFFIX: Final = ".rsm-manifest"
 CUSTOM_METADATA_FIELDS: Final = ("REMOTE_SIZE", "OBJECT_PREFIX", "OBJECT_KEY")
-"""In the order of their tags."""
+"""The names of the optional fields in a remote segment's custom metadata, in the order of their tags."""
 
 
 class SegmentIndexes(NamedTuple):
@@ -46,7 +46,7 @@ class SegmentFormat(NamedTuple):
     skips_compressed_segments: bool = False
     """Whether a segment stays uncompressed if the producer compressed its first batch."""
     key_pair: KeyPair | None = None
-    """Set if segments are encrypted."""
+    """The RSA key pair with which new segments are encrypted, or None for no encryption."""
 
 
 def topic_folder(segment: RemoteSegment) -> str:

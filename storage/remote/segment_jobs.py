@@ -43,8 +43,11 @@ if TYPE_CHECKING:
     from storage.remote.encryption import SegmentCipher
 
 INDEX_ENTRIES_MAX: Final = 4096
-"""The node caches only this many entries of an index, evenly spaced. So the default cache holds about a thousand full
-segments instead of sixteen, and a search reads at most 256 KB of a block that the read needs anyway."""
+"""The most entries that the node caches of one remote index, evenly spaced.
+
+So the default cache holds about a thousand full segments instead of sixteen, and a search reads at most 256 KB of a
+block that the read needs anyway.
+"""
 
 Index: TypeAlias = OffsetIndex | TimeIndex | transaction_index.TransactionIndex
 
@@ -69,7 +72,7 @@ class CopySegment:
     format: SegmentFormat
     max_bytes_per_second: int
     content: bytes | None = None
-    """The segment, if no file is passed."""
+    """The segment's bytes, if the job is given no file."""
 
     def run(self, store: ObjectStore, files: Sequence[File]) -> int:
         file, options = files[0] if self.content is None else BytesReader(self.content), self.format
@@ -215,7 +218,7 @@ class LoadIndex:
 
 
 def read_manifest(store: ObjectStore, segment: RemoteSegment) -> Manifest:
-    """Raises CorruptObjectError also if the manifest is that of another segment."""
+    """Reads a remote segment's manifest. Raises CorruptObjectError if it is invalid, or describes another segment."""
     key = segment_name(segment) + MANIFEST_SUFFIX
     manifest = decode_manifest(store.get(key), key)
     expected = SegmentIdentity(uuid_to_string(segment.id), segment.start_offset, segment.end_offset)
@@ -238,7 +241,7 @@ class DownloadRange:
     name: str
     size: int
     chunks: tuple[ByteRange, ...]
-    """Adjacent ranges of the `.log` object."""
+    """The adjacent byte ranges of the `.log` object to download."""
     chunk_bytes: int
     is_compressed: bool
     encryption: Encryption | None
@@ -246,7 +249,10 @@ class DownloadRange:
 
     @classmethod
     def of(cls, name: str, manifest: Manifest, position: int, size: int, keys: tuple[KeyPair, ...]) -> DownloadRange:
-        """Unless the segment is plain, the range must consist of whole chunks."""
+        """Creates the job for a byte range of a segment.
+
+        If the segment is compressed or encrypted, the range must consist of whole chunks.
+        """
         if manifest.is_plain:
             return cls(name, size, (ByteRange(position, size),), size, False, None, ())
         chunk_bytes = manifest.chunk_bytes

@@ -50,7 +50,7 @@ class RemoteSegment(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     id: Uuid
     start_offset: int
     end_offset: int
-    """Inclusive: one less than the base offset of the next segment."""
+    """The segment's last offset, inclusive: one less than the base offset of the next segment."""
     max_timestamp_ms: int
     broker_id: int
     event_timestamp_ms: int
@@ -62,7 +62,7 @@ class RemoteSegment(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     custom_metadata: bytes | None = None
     state: SegmentState = SegmentState.COPY_STARTED
     was_finished: bool = False
-    """Whether it reached COPY_FINISHED. Otherwise writes to its objects may still be in progress."""
+    """Whether the copy ever reached COPY_FINISHED. Otherwise writes to its objects may still be in progress."""
 
     @property
     def last_epoch(self) -> int:
@@ -107,7 +107,10 @@ def encode_event(event: SegmentEvent) -> bytes:
 
 
 def decode_event(value: Buffer) -> SegmentEvent | None:
-    """Returns None for the record types that no broker writes. Raises DecodeError."""
+    """Decodes a record of `__remote_log_metadata`.
+
+    Returns None for record types that no broker writes, and raises DecodeError for invalid data.
+    """
     record, _ = decode_record(value, _RECORDS)
     if not isinstance(record, _Added | _Updated):
         return None

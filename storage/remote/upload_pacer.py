@@ -14,13 +14,16 @@ from storage.remote.object_store import ObjectStore
 
 _RECHECK_S: Final = 0.5
 _PART_S: Final = 1.0
-"""A part is split so that the limit allows each piece in about this time."""
+"""The target duration of one paced piece of an upload. Larger parts are split to fit the rate limit."""
 
 
 class UploadPacer:
     def __init__(self) -> None:
         self.is_enabled = False
-        """Only the I/O process waits. In simulated time a job runs in one step, and the node spaces the segments."""
+        """Whether uploads wait for the rate limit, which only the I/O process does.
+
+        In simulated time a job runs in one step, and the node spaces the segments.
+        """
         self.bytes_per_second = 1 << 62
         self._lock = threading.Lock()
 
@@ -36,7 +39,7 @@ class UploadPacer:
             yield part[position:] if position else part
 
     def _wait(self, size: int) -> None:
-        """Uploads take turns, and each waits for the time of its own bytes, at the limit of the moment."""
+        """Sleeps as long as `size` bytes take at the current rate limit. Concurrent uploads wait one after another."""
         with self._lock:
             left = float(size)
             while (wait_s := min(left / (rate := self.bytes_per_second), _RECHECK_S)) > 1e-4:
@@ -49,7 +52,7 @@ PACER: Final = UploadPacer()
 
 @dataclass(frozen=True, slots=True)
 class LimitUploads:
-    """Changes the limit, also for the uploads that are running."""
+    """A store job that changes the upload rate limit, also for running uploads."""
 
     bytes_per_second: int
 
