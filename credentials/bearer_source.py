@@ -71,7 +71,11 @@ class BearerSource:
     def __init__(self, sasl: SaslProperties, now_ms: Callable[[], int]) -> None:
         """Sets up the token source that the SASL properties describe. Raises CredentialsError if they are unusable."""
         self._now_ms = now_ms
-        self._share = float(sasl.text(OAUTHBEARER, "sasl.login.refresh.window.factor") or 0.8)
+        factor = sasl.text(OAUTHBEARER, key := "sasl.login.refresh.window.factor") or "0.8"
+        try:
+            self._share = float(factor)
+        except ValueError:
+            raise CredentialsError(f"{key} must be a number, not {factor!r}") from None
         options = sasl.module(OAUTHBEARER).options
         url = sasl.text(OAUTHBEARER, TOKEN_URL)
         self._check_classes(sasl, url)

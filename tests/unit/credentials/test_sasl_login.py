@@ -124,6 +124,12 @@ def a_token(expires_s: float) -> bytes:
     return b"e30." + urlsafe_b64encode(json.dumps({"exp": expires_s}).encode()).rstrip(b"=") + b".x\n"
 
 
+def test_a_refresh_factor_that_is_no_number_is_named() -> None:
+    properties = {"sasl.login.refresh.window.factor": "0,8"}
+    with pytest.raises(CredentialsError, match=r"window\.factor must be a number, not '0,8'"):
+        BearerSource(SaslProperties(properties, lambda _: b""), lambda: 0)
+
+
 def test_tokens_of_a_file_are_read_again_in_time() -> None:
     now, files = [1_000_000], {"/run/token": a_token(1100)}
 
