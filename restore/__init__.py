@@ -1,4 +1,5 @@
-"""Restores a cluster from its backup into Kafka's own directories. `restoring.py` has the steps in order.
+"""Restores a cluster from its backup into log directories in Kafka's format. Start reading at `restoring.py`, which has
+the steps in order.
 
 Everything here works on `Files` and `ObjectStore`, and gets the time and its ids from the caller, so the simulator can
 run it.

@@ -1,4 +1,6 @@
-"""The restore that `barnabas serve` makes by itself: a single node with empty directories, after a clean stop."""
+"""The automatic restore in `barnabas serve`, for a single node that has empty directories and a backup that ends
+with a clean stop.
+"""
 
 from __future__ import annotations
 
@@ -37,8 +39,12 @@ def restore_before_start(
     open_tiered_store: OpenStore = open_store,
     map_function: MapFunction = map,
 ) -> bool:
-    """Restores a node that is its own quorum and has no data. Returns False if there is no backup, so that it begins a
-    new cluster. Raises RestoreError if it must do neither. `configs` are its and those of --processes."""
+    """Restores a single node without data from its backup, and returns True. Returns False if there is no backup, so
+    that the node begins a new cluster.
+
+    Raises RestoreError if it must do neither. `configs` has the node's configuration, followed by those of any further
+    nodes from --processes.
+    """
     config, chain = configs[0], Chain(store)
     try:
         latest = chain.latest()

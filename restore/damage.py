@@ -21,7 +21,7 @@ from storage.files import BytesReader, PositionalReader
 
 
 class Damage(NamedTuple):
-    """Offsets of one partition that cannot be read. `end_offset` is the first one after them."""
+    """A range of one partition's offsets that cannot be read from the backup. `end_offset` is exclusive."""
 
     start_offset: int
     end_offset: int
@@ -35,11 +35,14 @@ class Loss(msgspec.Struct, frozen=True, order=True):
     end_offset: int
     reason: str
     is_aborted: bool = False
-    """The records are restored, but their transaction is aborted. Other producers' records between them stay valid."""
+    """Whether the records are restored but their transaction is aborted.
+
+    Other producers' records in the range stay valid.
+    """
 
 
 class Losses:
-    """The one place that decides whether damage ends a restore."""
+    """Collects the offsets that a restore loses, and decides whether damage is skipped or ends the restore."""
 
     def __init__(self, *, skips_damage: bool, known: Iterable[Loss] = ()) -> None:
         self.skips_damage = skips_damage
@@ -48,7 +51,10 @@ class Losses:
             self.add(loss)
 
     def report(self, name: TopicPartition, damage: Damage, start_offset: int = 0) -> None:
-        """Raises DamagedLogError unless damage is skipped. Offsets below `start_offset` are not needed."""
+        """Records damaged offsets as lost, or raises DamagedLogError if damage may not be skipped.
+
+        Offsets below `start_offset` are ignored.
+        """
         start_offset = max(start_offset, damage.start_offset)
         if start_offset >= damage.end_offset:
             return
@@ -66,7 +72,7 @@ class Losses:
         return iter(sorted(loss for some in self._by_partition.values() for loss in some))
 
     def missing_offsets(self, name: TopicPartition) -> list[range]:
-        """Returns the lost offsets of a partition, in ascending ranges that do not touch."""
+        """Returns a partition's lost offsets as ascending ranges, with adjacent ones merged."""
         merged: list[range] = []
         for loss in sorted(each for each in self._by_partition.get(name, ()) if not each.is_aborted):
             if merged and loss.start_offset <= merged[-1].stop:
@@ -87,8 +93,10 @@ def lost_range(expected: Range, reason: str) -> RangeContent:
 
 
 def checked_range(expected: Range, data: memoryview) -> RangeContent:
-    """The checksum of a range does not show damage that the log had before the upload, so the batches are checked
-    too."""
+    """Checks a downloaded range, and returns its intact batches and its damage.
+
+    The range's checksum does not show damage that the log had before the upload, so each batch is checked too.
+    """
     try:
         check_range(expected, data)
         _check_batches(expected, data)
@@ -108,7 +116,10 @@ def _check_batches(expected: Range, data: memoryview) -> None:
 
 
 def salvage(expected: Range, data: bytes, reason: str, holes: Sequence[range] = ()) -> RangeContent:
-    """No batch that touches one of the byte ranges in `holes` is kept, whatever its checksum says."""
+    """Returns the batches of a damaged range that can be trusted, and the lost offsets.
+
+    A batch that touches a byte range in `holes` is dropped, whatever its checksum says.
+    """
     start_offset, end_offset = expected.start_offset, expected.end_offset
     found = intact_batches(BytesReader(data), len(data), range(start_offset, end_offset), expected.last_epoch)
     batches = [each for each in found if not isinstance(each, Damage)]
@@ -154,7 +165,9 @@ def _confirmed(batches: Sequence[RecordBatch], expected: Range) -> Iterator[Reco
 def intact_batches(
     reader: PositionalReader, size: int, offsets: range, last_epoch: int
 ) -> Iterator[RecordBatch | Damage]:
-    """Yields in order the batches that can be trusted, and the offsets between them that are lost. `last_epoch` is the
-    leader epoch of the last offset, or -1."""
+    """Yields the intact batches in order, and a `Damage` for each range of lost offsets between them.
+
+    `last_epoch` is the leader epoch of the last offset, or -1.
+    """
     for found in BatchChain(reader, size, offsets.start, offsets.stop).with_holes(last_epoch):
         yield Damage(found.start_offset, found.end_offset, found.problem) if isinstance(found, Defect) else found

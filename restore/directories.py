@@ -52,16 +52,16 @@ _ANOTHER_DIRECTORY: Final = "A restore needs empty directories: remove this one,
 class Progress(msgspec.Struct, frozen=True):
     plan: RestorePlan
     attempt: str
-    """A random id, which tells these directories from others that the same node is restored into."""
+    """A random id that distinguishes these directories from any others that the same node is restored into."""
     layout: str
-    """A digest of where each byte goes, which depends on the node's settings."""
+    """A digest of the planned position of every downloaded byte, which depends on the node's settings."""
     reads_done: int = 0
-    """The number of reads, in the order of the download, whose bytes are synced."""
+    """How many of the download's reads, in order, are written and synced."""
     log_sizes: list[int] | None = None
     """The size of each log, once the download is complete. A later attempt must not accept a log that has shrunk."""
     losses: tuple[Loss, ...] = ()
     holes: dict[str, list[Hole]] = {}
-    """By the path of the downloaded file."""
+    """The byte ranges that were left empty because of damage, by the path of the downloaded file."""
 
 
 class NodeDirectories:
@@ -72,7 +72,10 @@ class NodeDirectories:
         self._progress_path = f"{config.metadata_log_dir}/{RESTORE_IN_PROGRESS}"
 
     def read_progress(self) -> Progress | None:
-        """Returns the state of an interrupted restore; None for empty directories. Raises RestoreError otherwise."""
+        """Returns the progress of an interrupted restore, or None if the directories are empty.
+
+        Raises RestoreError if they have other data.
+        """
         files = self.files
         if files.exists(self._progress_path):
             try:
@@ -132,7 +135,7 @@ class NodeDirectories:
             self.files.write_atomically(f"{path}/{name}", content)
 
     def write_metadata(self, image: MetadataImage, plan: RestorePlan, voters: VoterSet | None) -> None:
-        """`voters` is None for a static quorum."""
+        """Writes a controller's restored metadata snapshot and quorum state. `voters` is None for a static quorum."""
         files, path = self.files, f"{self.config.metadata_log_dir}/{METADATA_DIRECTORY}"
         files.remove_tree(path)
         make_dirs_durably(files, path)

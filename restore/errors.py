@@ -8,7 +8,7 @@ class RestoreError(Exception):
 
 
 class OriginalMayRunError(RestoreError):
-    """Nothing shows that the cluster of the backup is gone."""
+    """The restore was refused because the cluster that wrote the backup may still be running."""
 
 
 class DamagedLogError(RestoreError):
@@ -16,4 +16,4 @@ class DamagedLogError(RestoreError):
 
 
 class PointExpiredError(RestoreError):
-    """The cluster has given up a point while it was read."""
+    """The backup point expired, and the running cluster deleted it, while it was being read."""

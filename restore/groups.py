@@ -1,4 +1,5 @@
-"""Decides which records end the memberships of all groups, and keep their positions within the restored logs.
+"""Builds the records that remove all members from the restored groups, and keep the groups' offsets within the restored
+logs.
 
 A consumer that outlived the cluster is beyond the end of the restored log, and would commit that position. Once it is
 no member, it has to join again, and continues from the restored offsets. Group epochs jump, so that a delayed request
@@ -42,7 +43,9 @@ _MEMBER_KEYS: Final[Mapping[type[Message], tuple[Any, ...]]] = {
         streams_group.StreamsGroupTargetAssignmentMemberKey,
     ),
 }
-"""The keys that have to be deleted before a member's own, in the order that a coordinator expects."""
+"""For each type of member key, the key types whose records must be deleted first, in the order that a coordinator
+expects.
+"""
 _GROUP_KEYS: Final = (
     group.ConsumerGroupMetadataKey,
     share_group.ShareGroupMetadataKey,
@@ -85,7 +88,10 @@ def membership_records(batches: Iterable[RecordBatch], now_ms: int) -> Iterator[
 def lowered_offsets(
     batches: Iterable[RecordBatch], ends: Mapping[TopicIdPartition, int]
 ) -> Iterator[CoordinatorRecord]:
-    """Yields new commits for the offsets in a partition of `__consumer_offsets` that lie beyond `ends`."""
+    """Yields commits that lower each committed offset beyond its log's end in `ends` to that end.
+
+    `batches` are from one partition of `__consumer_offsets`.
+    """
     logs = {log.topic_partition: log for log in ends}
     latest = {data[2:]: (data, record) for data, record in _committed(batches, _OFFSET_TYPES)}  # Two types, one key.
     for data, stored in latest.values():
@@ -104,7 +110,10 @@ def lowered_offsets(
 def lowered_share_states(
     batches: Iterable[RecordBatch], ends: Mapping[tuple[Uuid, int], int]
 ) -> Iterator[CoordinatorRecord]:
-    """Yields new snapshots for the states in a partition of `__share_group_state` that reach beyond `ends`."""
+    """Yields snapshots that cut each share partition's state back to its log's end in `ends`.
+
+    `batches` are from one partition of `__share_group_state`.
+    """
     states = StoredStates()
     for batch in batches:
         for record in batch.records():

@@ -1,4 +1,4 @@
-"""Tells what happened between backup points, for the choice of one."""
+"""Finds the topics that were deleted between backup points, to help the operator choose a point."""
 
 from __future__ import annotations
 
@@ -15,9 +15,11 @@ from storage.backup.points import PointHeader
 def points_with_deleted_topics(
     chain: Chain, numbers: range, oldest: int, on_damage: Callable[[str], None], map_function: MapFunction = map
 ) -> Iterator[tuple[PointHeader, list[str] | None]]:
-    """Yields each point with the topics that the point before has, and it has not, even if their names are in use
-    again. None means that one of the two has unreadable metadata. Unreadable points are left out, and what they deleted
-    is shown at the next one. Raises StoreError."""
+    """Yields each backup point with the names of the topics that were deleted since the previous point.
+
+    A topic counts even if its name is in use again. The names are None if either point has unreadable metadata.
+    Unreadable points are left out, and their deletions are shown at the next point. Raises StoreError.
+    """
     key, topics = "", dict[Uuid, str]() if numbers.start <= oldest else None
     if numbers and numbers.start > oldest:
         before = _header_or_problem(chain, numbers.start - 1)

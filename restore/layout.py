@@ -19,14 +19,20 @@ T = TypeVar("T")
 
 READ_BYTES_MAX: Final = 8 << 20
 SKIPPED_BYTES_MAX: Final = 256 << 10
-"""Reading this many unneeded bytes between two ranges is cheaper than another request."""
+"""The most unneeded bytes that one read may include between two ranges.
+
+Reading them is cheaper than another request.
+"""
 _SPAN_MAX: Final = RELATIVE_OFFSET_MAX // 2
-"""Indexes hold offsets relative to the base offset, which may lie before the first range."""
+"""The most offsets that a restored segment may span.
+
+It is half the limit of an index, because the base offset may lie before the first range.
+"""
 
 
 class SegmentLayout(NamedTuple):
     base_offset: int
-    """The first batch begins before it if the log starts within that batch."""
+    """The segment's base offset. The first batch begins before it if the log starts within that batch."""
     ranges: Sequence[Range]
     is_trimmed: bool = False
     """Whether the batches before `base_offset` are left out. Such a segment has one range."""
@@ -44,7 +50,7 @@ class LogLayout(NamedTuple):
 
 
 class Read(NamedTuple, Generic[T]):
-    """One request, and the ranges in it with their destinations."""
+    """One read request to the object store, with the ranges that it covers and their destinations."""
 
     key: str
     position: int
@@ -53,7 +59,10 @@ class Read(NamedTuple, Generic[T]):
 
 
 def lay_out(name: TopicIdPartition, backup: PartitionBackup, segment_bytes: int, tiered_end: int = 0) -> LogLayout:
-    """If `tiered_end` is set, the segments begin exactly there."""
+    """Divides a partition's backed-up ranges into segments of about `segment_bytes`.
+
+    If `tiered_end` is set, the first segment begins exactly there.
+    """
     start_offset = max(backup.log_start_offset, tiered_end)
     segments: list[SegmentLayout] = []
     ranges: list[Range] = []
@@ -76,7 +85,7 @@ def lay_out(name: TopicIdPartition, backup: PartitionBackup, segment_bytes: int,
 
 
 def plan_reads(ranges: Iterable[tuple[Range, T]]) -> Iterator[Read[T]]:
-    """Joins ranges that are close together in an object."""
+    """Yields the read requests for these ranges. Ranges that lie close together in one object share a request."""
     joined: list[tuple[Range, T]] = []
     for item in sorted(ranges, key=lambda item: (item[0].key, item[0].position)):
         if joined and not _fits(joined[0][0], joined[-1][0], item[0]):
@@ -101,6 +110,6 @@ def _read_of(ranges: Sequence[tuple[Range, T]]) -> Read[T]:
 
 
 def batches_from(data: Buffer, offset: int) -> memoryview:
-    """Returns the batches from the one with this offset on."""
+    """Returns the part of `data` that begins with the first batch that ends at or after `offset`."""
     position = next((batch.position for batch in iter_batches(data) if batch.last_offset >= offset), len(data))
     return memoryview(data)[position:]

@@ -73,7 +73,8 @@ def build_log(
     stale_ends: Mapping[TopicIdPartition, int],
     losses: Losses,
 ) -> BuiltLog:
-    """Completes and syncs the log. Raises DamagedLogError unless recovery keeps all downloaded batches.
+    """Turns a partition's downloaded files into a complete, synced log. Raises DamagedLogError if log recovery rejects
+    any downloaded batch.
 
     `stale_ends` are the ends of the logs that an incomplete point has in an older state. The transactions that are
     aborted because of lost offsets are added to `losses`.
@@ -120,7 +121,10 @@ def build_log(
 def _prepare_segments(
     files: Files, download: Download, config: LogConfig, plan: RestorePlan, losses: Losses
 ) -> tuple[int, set[int]]:
-    """Returns the size that the log must have, and the producers whose open transactions must not be committed."""
+    """Turns the downloaded files into segments.
+
+    Returns the size that the log must have, and the producers whose open transactions must not be committed.
+    """
     directory, layout, size, holes, tiered = download
     name = layout.name.topic_partition
     # Offsets in front of the local log are lost from tiered storage.
@@ -161,8 +165,11 @@ def _end_transactions(log: Log, plan: RestorePlan, aborted: Collection[int]) -> 
 
 
 def _reset_sequences(log: Log) -> None:
-    """A surviving idempotent producer continues with a sequence beyond the restored ones. A broker accepts that only
-    from a producer that it does not know. Other replicas forget the producers when they become leaders."""
+    """Removes the idempotent producers from a restored log's producer state.
+
+    A surviving producer continues with a sequence beyond the restored ones, which a broker accepts only from a producer
+    that it does not know. Other replicas forget the producers when they become leaders.
+    """
     state = log.producer_state
     if state.producers:
         state.remove_idempotent_before(log.log_end_offset)
@@ -170,7 +177,9 @@ def _reset_sequences(log: Log) -> None:
 
 
 def _closing_records(log: Log, plan: RestorePlan, stale_ends: Mapping[TopicIdPartition, int]) -> list[_ClosingRecord]:
-    """Returns the records that keep surviving clients from doing harm, if the log is of an internal topic."""
+    """Returns the records to append to a restored internal topic, so that clients which outlived the cluster cannot
+    continue with stale state.
+    """
     topic = log.topic_partition.topic
     if topic == TRANSACTION_STATE_TOPIC:
         return [

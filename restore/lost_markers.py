@@ -19,7 +19,7 @@ from storage.batch_search import batches_of
 from storage.files import Files
 
 _KEY_LENGTH: Final = b"\x08"
-"""Four, as a varint."""
+"""The length of a transaction marker's key, 4, encoded as a varint."""
 _COMMIT_KEY, _ABORT_KEY = (
     _KEY_LENGTH + encode_end_transaction_marker(EndTransactionMarker(is_commit, 0))[0] for is_commit in (True, False)
 )
@@ -28,9 +28,11 @@ _COMMIT_KEY, _ABORT_KEY = (
 def abort_transactions_at_gaps(
     files: Files, directory: str, name: TopicPartition, missing: Sequence[range], open_before: Mapping[int, int]
 ) -> Iterator[tuple[int, Loss]]:
-    """Yields each such producer with the offsets of its transaction. The caller must abort those that stay open.
+    """Turns the next marker of each transaction that was open at lost offsets into an abort marker. Yields each such
+    producer id with the transaction's offsets. The caller must abort the transactions that have no later marker.
 
-    `open_before` has the first offsets of the transactions that began in the tiered part, by producer id."""
+    `open_before` has the first offsets of the transactions that began in the tiered part, by producer id.
+    """
     gap_starts = {each.start for each in missing}
     spans = {producer_id: (offset, offset + 1) for producer_id, offset in open_before.items()}
     in_doubt: set[int] = set()
@@ -62,7 +64,7 @@ def abort_transactions_at_gaps(
 
 
 def _as_abort_marker(marker: RecordBatch) -> bytes:
-    """The result has the same size."""
+    """Returns a copy of a transaction marker's batch as an abort marker, with the same size."""
     covered = bytes(marker.buffer[ATTRIBUTES_POSITION:HEADER_BYTES])
     record = next(marker.records())
     payload = bytes(marker.buffer[HEADER_BYTES:])

@@ -49,7 +49,10 @@ _OF_TIERING: Final = frozenset(
 def restored_image(
     image: MetadataImage, plan: RestorePlan, *, preset_directories: Collection[int] = ()
 ) -> MetadataImage:
-    """`preset_directories` are the nodes whose directory ids the operator has chosen."""
+    """Returns the restored cluster's metadata, given that of the backup point.
+
+    `preset_directories` are the nodes whose directory ids the operator has chosen.
+    """
 
     def directory_of(broker_id: int) -> Uuid:
         is_known = image.features.metadata_version.is_directory_assignment_supported
@@ -71,7 +74,7 @@ def restored_image(
 
 
 def _with_selected_topics(image: MetadataImage, plan: RestorePlan) -> MetadataImage:
-    """A partial copy also has the topics without which the selected ones cannot be read or decoded."""
+    """Returns the metadata with only the topics that `--topics` selects, plus those needed to read or decode them."""
     if not plan.topics:
         return image
     known = image.topics.by_name
@@ -101,8 +104,11 @@ def _with_schemas_topics(image: MetadataImage, plan: RestorePlan) -> MetadataIma
 
 
 def _registration(broker_id: int, plan: RestorePlan, directory: Uuid) -> BrokerRegistration:
-    """It has no listeners, by which the controller recognizes it (`broker/controller/brokers.py`). That and the
-    directory id keep a broker that was formatted instead of restored from leading with empty logs."""
+    """Returns the fenced registration of a restored broker.
+
+    It has no listeners, which is how the controller recognizes it (`broker/controller/brokers.py`). That and the
+    directory id keep a broker that was formatted instead of restored from leading with empty logs.
+    """
     return BrokerRegistration(
         id=broker_id,
         epoch=plan.broker_epoch,
@@ -186,8 +192,10 @@ def _configs(image: MetadataImage, plan: RestorePlan, topics: Collection[str]) -
 
 
 def _without_retention(values: Mapping[str, str]) -> dict[str, str]:
-    """A read-only copy keeps the records of its point. These settings also keep Apache Kafka from changing the tiered
-    segments that the copy shares with the original."""
+    """Returns a topic's settings with retention turned off, so that a read-only copy keeps all its records.
+
+    They also keep Apache Kafka from changing the tiered segments that the copy shares with the original.
+    """
     kept = {name: value for name, value in values.items() if not name.startswith("local.retention.")}
     if _is_tiered(values):
         kept["remote.log.copy.disable"] = "true"

@@ -32,7 +32,7 @@ from storage.range_checksums import RangeChecksum, checksum_range
 from storage.rewrite import bring_to_disk
 
 SYNC_BYTES: Final = 1 << 30
-"""An interrupted download repeats at most this much."""
+"""How many bytes are downloaded between syncs, which is about the most that an interrupted download repeats."""
 
 
 class _Destination(NamedTuple):
@@ -72,7 +72,10 @@ class NodeRestore:
         *,
         skips_damage: bool,
     ) -> None:
-        """`image` is the restored metadata, and `voters` is None for a static quorum. This writes nothing."""
+        """Plans one node's download without writing anything.
+
+        `image` is the restored metadata, and `voters` is None for a static quorum.
+        """
         self.node = node
         self._files = node.files
         self._plan = plan
@@ -210,7 +213,9 @@ class NodeRestore:
                 unsynced, unsynced_bytes = {}, 0
 
     def _write(self, content: RangeContent, destination: _Destination) -> Buffer:
-        """Returns the bytes written."""
+        """Writes a range's intact batches to their place in the downloaded file, reports its damage, and returns the
+        bytes written.
+        """
         for damage in content.damage:
             self.losses.report(destination.name, damage, destination.start_offset)
         data, hole_size = content.data, destination.size - len(content.data)
@@ -262,7 +267,7 @@ class NodeRestore:
 
 
 def _spread(logs: list[_Log], log_dirs: list[str]) -> list[_Log]:
-    """Gives each log a directory, so that these fill evenly."""
+    """Assigns each log to a log directory, so that the directories fill evenly."""
     loads = dict.fromkeys(log_dirs, (0, 0))
     placed = []
     for log in sorted(logs, key=lambda log: -log.size):

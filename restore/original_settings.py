@@ -12,9 +12,9 @@ from config.single_node import CLUSTER_ID_KEY
 
 class LackingSettings(NamedTuple):
     safer: dict[str, str]
-    """The node needs these to delete and risk no more than the original."""
+    """The settings that the node needs, so that it deletes and risks no more data than the original cluster."""
     for_start: dict[str, str]
-    """Those of them for which the user has chosen no value."""
+    """The settings in `safer` for which the user has set no value on this node."""
     others: list[str]
     """The original's other settings, as KEY=VALUE; a secret as KEY."""
 

@@ -15,7 +15,7 @@ from protocol.ids import OffsetAndEpoch, Uuid, derived_id
 from restore.errors import RestoreError
 
 EPOCH_GAP: Final = 10_000
-"""For leader epochs, Raft epochs and group epochs."""
+"""How far a restore raises leader epochs, Raft epochs and group epochs above the highest ones in the backup."""
 PRODUCER_ID_GAP: Final = 1_000_000_000
 SCHEMA_ID_GAP: Final = 10_000
 
@@ -45,24 +45,26 @@ class RestorePlan(msgspec.Struct, frozen=True, kw_only=True):
     """The number of the backup point that is restored."""
     point_time_ms: int
     at_ms: int | None = None
-    """The time by which the operator chose the point."""
+    """The time that the operator gave with `--at` to choose the point, if any."""
     at_text: str = ""
     time_ms: int
     brokers: tuple[int, ...]
     leader_epoch: int
-    """Of all partitions."""
+    """The leader epoch with which all restored partitions begin."""
     next_producer_id: int
     metadata_offset: int
     raft_epoch: int
     stale: tuple[tuple[Uuid, int], ...] = ()
-    """The partitions that an incomplete point has in an older state."""
+    """The partitions whose data is older than the rest, because the restored point is incomplete."""
     commits: tuple[PreparedCommit, ...] = ()
     highest_schema_ids: dict[str, dict[str, int]] = {}
-    """By topic and schema context."""
+    """The id above which the schema registry continues, by registry topic and schema context."""
     topics: tuple[str, ...] = ()
     """The names and patterns that select the topics of a partial copy."""
     resets_sequences: bool = False
-    """Whether surviving idempotent producers may have written records that the point lacks."""
+    """Whether the restore forgets idempotent producers, because surviving ones may have written records that the
+    point lacks.
+    """
 
     @property
     def snapshot_id(self) -> OffsetAndEpoch:

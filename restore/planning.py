@@ -52,26 +52,32 @@ class RestoreOptions(NamedTuple):
     mode: Mode = Mode.REPLACE
     at_ms: int | None = None
     at_text: str = ""
-    """The time as it was typed. An age means a later time in each run."""
+    """The `--at` argument as it was typed. A relative time resolves to a later `at_ms` in each run."""
     point: int | None = None
-    """The number of a point. Only this selects an incomplete one."""
+    """The number of the backup point to restore. An incomplete point can only be selected this way."""
     brokers: Sequence[int] | None = None
     force: bool = False
     fork_url: str = ""
     initial_controllers: str | None = None
-    """As for `barnabas format`."""
+    """The first voters of a dynamic quorum, as for `barnabas format --initial-controllers`."""
     schemas_topics: Sequence[str] = ()
     """The topics of schema registries, besides `_schemas`."""
     topics: Sequence[str] = ()
     """Names and patterns of the topics of a read-only copy; all topics if it is empty."""
     skips_damage: bool = False
-    """Each node decides that for itself, so it is not part of the plan."""
+    """Whether to skip damaged records instead of failing.
+
+    Each node decides this for itself, so it is not part of the plan.
+    """
     is_automatic: bool = False
-    """Whether `barnabas serve` restores by itself."""
+    """Whether `barnabas serve` started the restore automatically."""
 
 
 class Planner:
-    """Raises RestoreError, BackupFormatError and StoreError."""
+    """Chooses the backup point, and makes or finds the plan of a restore.
+
+    Its methods raise RestoreError, BackupFormatError and StoreError.
+    """
 
     def __init__(
         self,
@@ -82,7 +88,7 @@ class Planner:
         *,
         latest: PointHeader | None = None,
     ) -> None:
-        """`configs` are the nodes that are restored here."""
+        """`configs` has the configuration of each node that this command restores."""
         self._store = store
         self._configs = configs
         self._options = options
@@ -94,7 +100,7 @@ class Planner:
         self._latest = latest
         self._opened_numbers: list[int] = []
         self.losses = Losses(skips_damage=options.skips_damage)
-        """The damage in the records that the plan is made from."""
+        """The damage found in the records that planning reads: transaction states and schemas."""
         try:
             self._current_plan = current_plan(self._chain, latest)
         except BackupFormatError as error:
@@ -107,8 +113,10 @@ class Planner:
         return BackupPoint(self._store, number, self._map)
 
     def check_not_expired(self) -> None:
-        """Raises PointExpiredError if the cluster has given up the point since it was opened. Call this before
-        reporting damage, because the objects of such a point are missing too."""
+        """Raises PointExpiredError if a backup point has expired since this planner opened it.
+
+        Call this before reporting damage, because the objects of such a point are missing too.
+        """
         number = min(self._opened_numbers, default=None)
         with suppress(StoreError, BackupFormatError):  # The caller's own error then stands.
             if number is not None and number < self._chain.oldest_now(self._latest):
@@ -120,7 +128,10 @@ class Planner:
     def find_or_make_plan(
         self, interrupted: Sequence[RestorePlan], random: Random, now_ms: int
     ) -> tuple[RestorePlan, BackupPoint, bool]:
-        """Returns the plan, its point, and whether the plan is new. `interrupted` are the plans in the directories."""
+        """Returns the restore's plan, its backup point, and whether the plan is new.
+
+        `interrupted` are the plans that interrupted restores left in the directories.
+        """
         plan = self._plan_to_continue(next(iter(interrupted), None))
         if plan is not None and (number := self._source_of(plan)) is not None:
             return plan, self._open_point(number), False
@@ -282,7 +293,9 @@ class Planner:
         return raised
 
     def take_over(self, plan: RestorePlan, state: BackupState) -> None:
-        """Begins the plan's generation with a copy of the restored point."""
+        """Takes over the backup for the restored cluster, by appending a copy of the restored point that begins the
+        plan's generation.
+        """
         number = self._latest.number + 1
         dated = with_next_time(self._latest, plan.time_ms)
         header = PointHeader(
@@ -340,7 +353,10 @@ class Planner:
         return latest
 
     def record_completion(self, plan: RestorePlan, node_id: int, attempt: str) -> None:
-        """`attempt` identifies the directories that the node was restored into."""
+        """Records in the backup that a node's restore is complete.
+
+        `attempt` identifies the directories that it was restored into.
+        """
         self._latest_of(plan)
         try:
             self._store.create(_completion_key(plan, node_id), attempt.encode())
@@ -379,7 +395,10 @@ def find_point(chain: Chain, latest: PointHeader, number: int | None, at_ms: int
 
 
 def find_restorable_point(chain: Chain, latest: PointHeader, named: int | None, at_ms: int | None) -> int:
-    """Like `find_point`, but accepts an incomplete point only if the user has named it."""
+    """Returns the number of the point chosen by number or time, by default the newest.
+
+    Raises RestoreError for an incomplete point, unless it was chosen by number.
+    """
     number = find_point(chain, latest, named, at_ms)
     header = chain.point(number).header
     if header.is_complete or named is not None:

@@ -1,4 +1,4 @@
-"""A full point and the points that build on it, in little memory.
+"""Reads a full backup point and the incremental points that follow it, using little memory.
 
 A full point of a large cluster has a million ranges. They stay encoded here, and are decoded for a few partitions at a
 time.
@@ -26,7 +26,7 @@ DECODED_BYTES_MAX: Final = 1 << 20
 
 
 class MapFunction(Protocol):
-    """Like `map`. It may work ahead on other threads, but only by a few items."""
+    """A function like `map`, which may work a few items ahead on other threads."""
 
     def __call__(self, function: Callable[[Any], T], items: Iterable[Any], /) -> Iterator[T]: ...
 
@@ -41,7 +41,10 @@ class _Key(msgspec.Struct, gc=False):
 
 
 class EncodedPoint:
-    """Raises BackupFormatError and StoreError."""
+    """A backup point whose partitions are decoded only on demand.
+
+    Reading it raises BackupFormatError and StoreError.
+    """
 
     def __init__(self, chain: Chain, number: int) -> None:
         self._key = point_key(number)
@@ -67,7 +70,10 @@ class EncodedPoint:
 
 
 class PointRun:
-    """The state at the last of its points. Raises BackupFormatError if these do not fit together."""
+    """A full backup point and the incremental points after it, which together give the state at the last one.
+
+    Its methods raise BackupFormatError if the points do not fit together.
+    """
 
     def __init__(self, points: Sequence[EncodedPoint]) -> None:
         self.points = points
@@ -86,7 +92,7 @@ class PointRun:
         return replay(point.decoded(point.encoded, with_sizes=True) for point in self.points)
 
     def partitions(self, keys: Iterable[PartitionKey]) -> Iterator[PartitionBackup]:
-        """Yields one for each key, in order."""
+        """Yields the state of each given partition at the last point, in the order of `keys`."""
         for some in self._groups(keys):
             found = replay(point.decoded(some, with_sizes=False) for point in self.points).partitions
             for key in some:

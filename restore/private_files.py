@@ -1,4 +1,4 @@
-"""The file system as a restore writes to it."""
+"""The file system implementation through which a restore writes, which keeps new folders private."""
 
 from __future__ import annotations
 
@@ -7,7 +7,9 @@ from storage.ownership import make_dirs
 
 
 class PrivateFiles(DiskFiles):
-    """New folders are closed to other users, because they get all records and password hashes."""
+    """A `DiskFiles` that creates folders with mode 0750, because restored folders hold all records and password
+    hashes.
+    """
 
     def make_dirs(self, path: str) -> None:
         make_dirs(path, 0o750)

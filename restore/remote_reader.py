@@ -19,8 +19,10 @@ _BLOCKS_KEPT: Final = 2
 
 
 class RemoteSegmentReader:
-    """Downloads ahead of sequential reads. A block that is missing or cannot be decoded reads as zeros, and sets
-    `problem`. Raises StoreError."""
+    """Reads a remote segment by position, downloading ahead of sequential reads.
+
+    A block that is missing or cannot be decoded reads as zeros, and sets `problem`. Raises StoreError.
+    """
 
     def __init__(
         self, store: ObjectStore, segment: RemoteSegment, key_pairs: tuple[KeyPair, ...], map_function: MapFunction

@@ -41,7 +41,10 @@ from storage.remote.object_store import ObjectStore
 from storage.remote.opening import open_store
 
 ShowProgress: TypeAlias = Callable[[str, int], AbstractContextManager[Callable[[int], None]]]
-"""Takes the name of a step and its size in bytes. Its function takes the bytes done since the last call."""
+"""A factory for the progress display of one step, given the step's name and size in bytes.
+
+The context yields a function that takes the bytes done since its last call.
+"""
 
 
 class RestoreResult(NamedTuple):
@@ -49,7 +52,7 @@ class RestoreResult(NamedTuple):
     partitions_count: int
     size: int
     header: PointHeader
-    """That of the restored point."""
+    """The header of the restored backup point."""
     losses: Sequence[Loss] = ()
     retention_risk: str | None = None
     """A warning, if the node may delete records that the original has kept."""
@@ -73,7 +76,8 @@ def restore(
     map_function: MapFunction = map,
     show_progress: ShowProgress = no_progress,
 ) -> RestoreResult:
-    """Raises RestoreError. After an error or a crash, the same call continues the restore.
+    """Restores the nodes from the backup in `store`. Raises RestoreError. After an error or a crash, the same call
+    continues the restore.
 
     `fork_store` is the place of a fork's future backup. If the backup `is_encrypted`, that place gets an encrypted id,
     so that a fork which starts without the secret does not copy the records there in the clear.
@@ -124,7 +128,9 @@ def restore(
 
 
 def _check_unused(fork_store: ObjectStore, plan: RestorePlan, nodes_count: int) -> None:
-    """Only the nodes of this fork that have started already may have written to its backup."""
+    """Raises RestoreError if a fork's backup location is already in use, except by nodes of this fork that have
+    started earlier.
+    """
     latest = Chain(fork_store).latest()
     if latest is not None and (latest.generation != plan.generation or len(plan.brokers) <= nodes_count):
         raise RestoreError(f"{plan.fork_url} already has a backup, and a fork needs an empty place for its own")

@@ -15,8 +15,11 @@ from restore.plan import SCHEMA_ID_GAP
 
 
 def raised_ids(records: Iterable[Record], earlier: Mapping[str, int]) -> dict[str, int]:
-    """Returns for each context the id above which the registry continues. The records of its topic may come in any
-    order. `earlier` is the result of the restore before, whose record the backup may not have yet."""
+    """Returns, for each schema context, the id above which the restored registry continues.
+
+    `records` are those of the registry's topic, in any order. `earlier` is the result of the previous restore, whose
+    record the backup may not have yet.
+    """
     state = State(Config())
     for record in records:
         state.apply(record.key, record.value)

@@ -21,7 +21,10 @@ from storage.segment import LOG, file_name
 _DOWNLOAD: Final = ".download"
 _COPY_BYTES: Final = 1 << 20
 _SEGMENTS_PER_RETENTION_MAX: Final = 1000
-"""Compaction joins segments, so a tiny `segment.ms` does not mean that the original had that many."""
+"""The most segments into which one retention period is divided.
+
+Compaction joins segments, so a tiny `segment.ms` does not mean that the original had that many.
+"""
 
 
 class Hole(NamedTuple):
@@ -54,7 +57,10 @@ def write_segments(
     missing: Sequence[range],
     epochs: EpochBounds,
 ) -> None:
-    """Also removes the other files of an earlier attempt. `holes` are by path. Raises ApiError for a damaged file."""
+    """Divides a partition's downloaded files into segments, and removes the other files of an earlier attempt.
+
+    `holes` is keyed by path. Raises ApiError for a damaged file.
+    """
     span_ms = UNLIMITED
     if config.deletes_old_segments:
         span_ms = max(config.longest_segment_ms, config.retention_ms // _SEGMENTS_PER_RETENTION_MAX)
@@ -138,7 +144,10 @@ def _copy(files: Files, source: File, piece: _Piece, path: str) -> None:
 
 
 def fill_missing_offsets(files: Files, directory: str, missing: Sequence[range], point_time_ms: int) -> int:
-    """Returns the number of bytes added. An empty batch has the time of the next one, so that both expire together."""
+    """Writes a segment with one empty batch for each range of lost offsets, and returns the bytes added.
+
+    The batch has the timestamp of the next one, so that both expire together.
+    """
     size = 0
     paths = segment_paths(files, directory) if missing else {}
     for gap in missing:
@@ -160,6 +169,6 @@ def _first_timestamp(files: Files, path: str, default: int) -> int:
 
 
 def segment_paths(files: Files, directory: str) -> dict[int, str]:
-    """Returns the paths by base offset, in ascending order."""
+    """Returns the paths of a folder's `.log` files by base offset, in ascending order."""
     names = sorted(name for name in files.list_dir(directory) if name.endswith(LOG))
     return {int(name.removesuffix(LOG)): f"{directory}/{name}" for name in names}

@@ -26,12 +26,15 @@ T = TypeVar("T")
 
 
 class BackupPoint:
-    """Raises BackupFormatError and StoreError."""
+    """One backup point, opened for reading its metadata, partitions and records.
+
+    Its methods raise BackupFormatError and StoreError.
+    """
 
     def __init__(
         self, store: ObjectStore, number: int, map_function: MapFunction = map, run: PointRun | None = None
     ) -> None:
-        """`run` ends with the point, if the caller has read it already."""
+        """Opens the point with this number. Pass `run` if the points up to it have been read already."""
         self._store = store
         self.map = map_function
         chain = Chain(store)
@@ -40,7 +43,7 @@ class BackupPoint:
         self.image = read_image(chain, self.header)
 
     def names(self, topic: str | None = None) -> list[TopicIdPartition]:
-        """Returns the partitions of a topic, or of all."""
+        """Returns the partitions of one topic, or of all topics if `topic` is None."""
         topics = (each for each in self.image.topics.by_id.values() if topic in (None, each.name))
         return [TopicIdPartition(each.id, each.name, number) for each in topics for number in each.partitions]
 
@@ -55,7 +58,7 @@ class BackupPoint:
         return self.map(partial(read_ranges, self._store), reads)
 
     def records(self, topic: str, losses: Losses) -> Iterator[tuple[int, Record]]:
-        """Yields the records of a topic without transactions, with their partitions, in no particular order."""
+        """Yields (partition, record) for each record of a non-transactional topic, in no particular order."""
         ranges: list[tuple[Range, tuple[TopicIdPartition, int]]] = []
         for name, backup in self.partitions(self.names(topic)):
             report_gaps(name, backup, losses)
@@ -77,7 +80,10 @@ def report_gaps(name: TopicIdPartition, backup: PartitionBackup, losses: Losses)
 
 
 def read_ranges(store: ObjectStore, read: Read[T]) -> list[tuple[RangeContent, T]]:
-    """Damage is part of the result. Raises StoreError only if the store does not work."""
+    """Runs one read request, and returns the checked content of each range with its destination.
+
+    Damage is part of the result; StoreError is raised only if the store itself fails.
+    """
     try:
         data = memoryview(store.get_range(read.key, read.position, read.size))
     except PartlyCorruptError as error:

@@ -1,4 +1,4 @@
-"""How commands use an object store: with several requests at a time, and with retries. The simulator does without."""
+"""Gives commands concurrent requests and retries for an object store. The simulator uses neither."""
 
 from __future__ import annotations
 
@@ -42,8 +42,11 @@ def concurrent_map(function: Callable[[Any], T], items: Iterable[Any], /) -> Ite
 
 
 def release_large_buffers_at_once() -> None:
-    """Tells glibc to return freed buffers to the system. Otherwise each thread keeps its own, which doubles the memory
-    of a long download. This lasts for the process, so it is not for a node."""
+    """Tells glibc to return large freed buffers to the system at once.
+
+    Otherwise each thread keeps its own, which doubles the memory of a long download. This lasts for the process, so it
+    is not for a node.
+    """
     with suppress(OSError, AttributeError):
         ctypes.CDLL(None).mallopt(_M_MMAP_THRESHOLD, 1 << 20)
 
@@ -57,7 +60,10 @@ def open_retrying_backup(location: StoreLocation, secret: BackupSecret | None) -
 
 
 class RetryingStore:
-    """Repeats requests after transient errors. A repeated `create` may find its own object."""
+    """Wraps an object store, and retries reads, creates and copies after transient errors.
+
+    A retried `create` may find its own object.
+    """
 
     def __init__(self, store: ObjectStore, sleep: Callable[[float], None] = time.sleep) -> None:
         self._store = store

@@ -50,7 +50,10 @@ _WRITE_BYTES: Final = 1 << 20
 
 
 class TieredAccess(NamedTuple):
-    """The original's settings for tiered storage. They are needed only if it has segments."""
+    """The configuration and means to open the original cluster's tiered storage.
+
+    They are needed only if it has remote segments.
+    """
 
     config: NodeConfig
     files: Files
@@ -65,14 +68,14 @@ class RemoteRange(NamedTuple):
 
 class TieredPart(NamedTuple):
     end_offset: int
-    """The backup's records are used from here on."""
+    """The offset at which the tiered part ends, and the backup's own records take over."""
     seed_files: dict[str, bytes]
-    """The files that a log needs if it has only the later records, by name."""
+    """The producer snapshot and leader epochs that the log needs to begin at `end_offset`, by file name."""
     downloads: list[RemoteRange]
     open_transactions: dict[int, int]
-    """The first offsets of the transactions that `seed_files` have as open, by producer id."""
+    """The first offset of each transaction that is open at the end of the tiered part, by producer id."""
     log_start_offset: int = 0
-    """Set if the offsets before it are lost."""
+    """The new log start offset if the earlier offsets are lost, and otherwise 0."""
 
     @property
     def download_size(self) -> int:
@@ -86,7 +89,10 @@ class LogSource(NamedTuple):
 
 
 class TieredSource:
-    """The remote segments as of a backup point. Raises RestoreError and StoreError."""
+    """Finds and reads the remote segments that a backup point relies on.
+
+    Its methods raise RestoreError and StoreError.
+    """
 
     def __init__(self, point: BackupPoint, access: TieredAccess | None, mode: Mode) -> None:
         self._point = point
@@ -129,7 +135,9 @@ class TieredSource:
             yield LogSource(name, backup, self.part_of(name, backup, losses))
 
     def part_of(self, name: TopicIdPartition, backup: PartitionBackup, losses: Losses) -> TieredPart | None:
-        """Returns None if the backup has the whole log. The part ends with the last segment that can be used."""
+        """Returns the part of a log that is in tiered storage, up to its last usable segment; None if the backup has
+        the whole log.
+        """
         start_offset = backup.log_start_offset
         if backup.tiered_end_offset <= start_offset:
             return None

@@ -28,8 +28,10 @@ class Marker(NamedTuple):
 
 
 def latest_values(records: Iterable[Record]) -> dict[bytes, bytes]:
-    """Returns the value of each key that has one. The records may come in any order, and from several partitions if
-    these share no key."""
+    """Returns the latest value of each key, leaving out deleted keys.
+
+    The records may come in any order, and from several partitions if these share no key.
+    """
     latest: dict[bytes, tuple[int, bytes | None]] = {}
     for record in records:
         if record.key is not None and record.offset > latest.get(record.key, (-1, None))[0]:
@@ -62,7 +64,7 @@ def prepared_commits(records: Iterable[tuple[int, Record]], losses: Losses) -> t
 def missing_markers(
     name: TopicPartition, producers: Iterable[ProducerStateEntry], commits: Iterable[PreparedCommit]
 ) -> Iterator[Marker]:
-    """Yields a marker for each open transaction of a partition."""
+    """Yields the commit or abort marker that the restore must append for each open transaction of a partition."""
     epochs = {
         commit.producer_id: commit.producer_epoch
         for commit in commits

@@ -11,7 +11,10 @@ from config.retention_hold import FOREVER, RETENTION_MS
 
 
 def describe_retention_risk(image: MetadataImage, config: NodeConfig) -> str | None:
-    """Returns the warning for a point without the nodes' settings; None if this node's default deletes nothing."""
+    """Returns a warning that this node's default retention may delete restored records, or None if it deletes nothing.
+
+    This is for backup points that lack the original nodes' settings.
+    """
     stored = image.configs.of_cluster()
     if not config.is_broker or config.log_retention_ms < 0 or RETENTION_MS in stored or READ_ONLY in stored:
         return None

@@ -55,7 +55,10 @@ def verify(
     map_function: MapFunction = map,
     show_progress: ShowProgress = no_progress,
 ) -> Verification:
-    """Reads the records of the point with this number, or of all points. Raises StoreError or PointExpiredError."""
+    """Checks a backup's points and objects, and reads the records of point `number`, or of all points if that is None.
+
+    Raises StoreError or PointExpiredError.
+    """
     stored = {each.key: each.size for each in store.list(DATA)}
     with show_progress("reading", sum(stored.values())) as on_bytes:
         return _Verifier(store, latest, stored, tiered, map_function, on_bytes).run(number)
@@ -75,7 +78,7 @@ class _Verifier:
         self._oldest = self._latest.oldest
         self._problems: dict[str, None] = {}
         self._objects: dict[str, bool] = {}
-        """Whether each object that was named so far exists with its size."""
+        """For each object that a point has named so far, whether it exists with the expected size."""
         self._read_ranges: dict[str, bytearray] = {}
         """The positions and checksums of the ranges that were read, and that a later point may name again."""
         self._read_segments: set[tuple[Uuid, int]] = set()
@@ -111,7 +114,10 @@ class _Verifier:
     # Points.
 
     def _runs(self) -> list[range]:
-        """Returns the numbers from each full point to the next. An unreadable point may be left out."""
+        """Returns the ranges of point numbers from each full point up to the next.
+
+        An unreadable point may be left out.
+        """
         runs, number = [], self._latest.number
         while number >= self._latest.oldest:
             point = self._point_or_problem(number)
@@ -185,7 +191,9 @@ class _Verifier:
     # Records.
 
     def _check_as_restore(self, run: PointRun, *, with_plan: bool) -> None:
-        """Reads what a restore reads besides the ranges."""
+        """Reads the other data that a restore needs besides the ranges: the inputs of its plan, and the remote
+        segments.
+        """
         point, losses = BackupPoint(self._store, run.header.number, self._map, run), Losses(skips_damage=True)
         try:
             if with_plan:
@@ -204,8 +212,10 @@ class _Verifier:
     def _unread(
         self, partitions: Callable[[], Iterable[PartitionBackup]], *, is_full: bool = False
     ) -> Iterator[Read[None]]:
-        """Yields the reads for the ranges that are new. If these are many, it decodes the partitions once for each
-        group of objects."""
+        """Yields the read requests for the ranges that have not been read yet.
+
+        If there are many, it decodes the partitions once for each group of objects.
+        """
         before, after = self._read_ranges, dict[str, bytearray]()
         counts: Counter[str] = Counter()
 
