@@ -9,6 +9,6 @@
     findings.py        the results; remedies.py has the advice
     disk_reader.py     read-only access to the host's file system
 
-The behaviour of the next start (storage/loading.py) defines which states are normal after a crash and which are damage.
+The behaviour of the next start (storage/log_loader.py) defines which states are normal after a crash and which are damage.
 fsck/metadata_check.py adds checks for the metadata log. Kafka has no counterpart.
 """
