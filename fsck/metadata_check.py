@@ -56,7 +56,7 @@ class _MetadataCheck:
         self._known_up_to = 0
         """The end offset of the newest snapshot, which covers all earlier records."""
         self._epoch = 0
-        """The last one in the log."""
+        """The leader epoch of the last batch that was read from the metadata log."""
 
     def run(self) -> MetadataReport:
         snapshots = self._find_snapshots()

@@ -57,7 +57,7 @@ from storage.log_setup import remote_end_offset
 
 _LOG: Final = TopicPartition(DIRECTORY_NAME.rpartition("-")[0], 0)
 _PRODUCER_IDS_SKIPPED: Final = 1_000_000
-"""More than the lost part of the log can have allocated."""
+"""How many producer ids a rebuilt metadata log skips: more than its lost part can have allocated."""
 _KEEP_ALL: Final = {"retention.ms": "-1", "retention.bytes": "-1"}
 _SETTINGS: Final[Mapping[str, Mapping[str, str]]] = {
     name: {"cleanup.policy": "compact"} if topic.is_compacted else {**_KEEP_ALL, "cleanup.policy": "delete"}
@@ -160,7 +160,10 @@ def plan_metadata(
     now_ms: int,
     is_only_replica: bool = False,
 ) -> tuple[list[Step], list[UnrepairedDamage]]:
-    """Plans the repair of a directory's metadata log from the findings of the check."""
+    """Plans the repair of a directory's metadata log from the check's findings.
+
+    Returns the steps, and the damage that cannot be repaired.
+    """
     planner = _Planner(files, directory, metadata, reports, node_id, directory_ids, now_ms, is_alone=is_only_replica)
     return planner.plan(findings)
 
@@ -178,7 +181,7 @@ class _Planner:
         *,
         is_alone: bool,
     ) -> None:
-        """`is_alone` applies if the voters are unknown."""
+        """`is_alone` says whether to treat this node as the only controller if the voters are unknown."""
         self._files = files
         self._directory = directory
         self._path = f"{directory}/{DIRECTORY_NAME}"
@@ -346,7 +349,9 @@ class _Planner:
         return delta.apply(MetadataProvenance()), restored
 
     def _may_have_lost_settings(self) -> bool:
-        """Whether a topic may have lost its retention without losing its name, or a tiered one may be lost whole."""
+        """Whether the damage may have removed a surviving topic's retention settings, or all metadata of a tiered
+        topic.
+        """
         return bool(self._metadata.image.topics.by_id) or self._has_tiering()
 
     def _has_tiering(self) -> bool:
@@ -393,7 +398,7 @@ class _Planner:
 
 
 class _Removal:
-    """Removes an unneeded file."""
+    """A repair step that removes a damaged `bootstrap.checkpoint`, which only a cluster's first start needs."""
 
     lost: Sequence[LostRecords] = ()
     notes: Sequence[str] = ()

@@ -45,11 +45,11 @@ class SalvagedMetadata:
         """The timestamp of the last batch."""
         self.kraft_version = 0
         self.voters: VoterSet | None = None
-        """From the voters records, since kraft.version 1."""
+        """The voter set from the log's voters records, which exist since kraft.version 1."""
         self.voter_ids: frozenset[int] = frozenset()
         """The voters that the latest leader named, or else all registered controllers; empty if both are lost."""
         self.lost: list[tuple[int, int]] = []
-        """The first and last offset of each unreadable range that matters."""
+        """The first and last offset of each unreadable range that the loaded snapshot does not cover."""
         self.left_out = 0
         """The number of records skipped because they refer to something lost."""
         self.is_beginning_lost = False
@@ -63,11 +63,11 @@ class SalvagedMetadata:
         self.damaged_segments: list[int] = []
         """The segments with an unreadable range."""
         self.lacks_committed_end = False
-        """Whether the last readable batch ends below the stored bound of the committed offset."""
+        """Whether the readable batches end before an offset that is known to have been committed."""
         self._delta = MetadataDelta(EMPTY_IMAGE)
         self._count = 0
         self._transaction: list[Message] | None = None
-        """The records of a transaction of several batches, until it ends."""
+        """The buffered records of a metadata transaction that spans several batches, until it ends."""
         self._load()
 
     def _is_whole(self, snapshot_id: OffsetAndEpoch) -> bool:

@@ -42,27 +42,30 @@ _SET_ASIDE: Final = {
 
 
 _CACHE_OF_REMOTE_INDEXES: Final = "remote-log-index-cache"
-"""Apache Kafka's own folder for tiered storage."""
+"""The name of the folder in which Apache Kafka caches the indexes of tiered storage."""
 
 
 class MetadataReport(NamedTuple):
     size: int
     topics: Mapping[str, Uuid]
     voters: Mapping[int, Uuid]
-    """Ids of the controllers' directories, where the quorum knows them."""
+    """The directory id of each controller by node id, where the quorum knows it."""
     sole_replicas: Mapping[TopicPartition, tuple[int, Uuid | None]] = {}
-    """The partitions with one replica: its broker, and the id of its directory where that is known."""
+    """For each partition with a single replica: the broker's id, and the directory's id if known."""
     broker_epochs: Collection[int] = ()
 
 
 CheckMetadataLog = Callable[[ReadableFiles, str, Findings], MetadataReport]
-"""Checks the metadata log in a directory; the checks in this package know nothing of its records."""
+"""A function that checks the metadata log in a folder.
+
+It is passed in, because this package cannot decode metadata records.
+"""
 
 
 class DirectoryReport(NamedTuple):
     is_clean: bool
     logs: dict[TopicPartition, LogReport]
-    """All logs except the metadata log and future replicas."""
+    """The report of each log, except for the metadata log and future replicas."""
     size: int
     missing: Mapping[TopicPartition, int]
     """Missing logs, with the offset that a checkpoint shows they reached. After an unclean shutdown they may have been
@@ -94,12 +97,12 @@ class DirectoryCheck:
         self._copies: set[TopicPartition] = set()
         """Future replicas, which are being copied from another directory that still has the log."""
         self._ends_reported: set[TopicPartition] = set()
-        """Logs whose missing end has been reported."""
+        """The logs whose missing end has already been reported."""
         self.broker_epochs: Collection[int] = ()
         self.topics: Mapping[str, Uuid] | None = None
         self.voters: Mapping[int, Uuid] = {}
         self.sole_replicas: Mapping[TopicPartition, tuple[int, Uuid | None]] = {}
-        """From the metadata log, if it is in this directory."""
+        """The topic ids by name, from the metadata log; None if that log is not in this directory."""
 
     def run(self) -> DirectoryReport:
         recovery_points = self._read_offsets(RECOVERY_POINT_CHECKPOINT, "the next start reads all logs whole")
@@ -173,7 +176,7 @@ class DirectoryCheck:
         self._size += report.size
 
     def _is_foreign(self, folder: str, name: DirectoryName, *, is_listed: bool) -> bool:
-        """Whether a node would leave the folder alone, although it has the name of a partition."""
+        """Whether a folder with a partition's name is not a log, so that a node would leave it alone."""
         if name.topic_partition.topic == METADATA_TOPIC_NAME:
             return False
         try:
@@ -312,7 +315,10 @@ def _compare_topics(topics: Mapping[str, Uuid], reports: Mapping[str, DirectoryR
 def _check_identities(
     files: ReadableFiles, voters: Mapping[str, Mapping[int, Uuid]], findings: Findings
 ) -> dict[str, MetaProperties]:
-    """Returns the identities of the directories, where readable. `voters` come from the metadata log in each."""
+    """Checks each directory's meta.properties, and returns the readable ones by path.
+
+    `voters` has the voters from the metadata log in each directory.
+    """
     found: dict[str, MetaProperties] = {}
     for path, known in voters.items():
         file = f"{path}/{META_PROPERTIES}"

@@ -14,11 +14,11 @@ from typing import Final
 from storage.files import DiskFile, File
 
 SMALL_FILE_BYTES_MAX: Final = 256 << 20
-"""Indexes, snapshots and checkpoints are read whole. No node writes one this large."""
+"""The size limit for files that are read whole: indexes, snapshots and checkpoints. No node writes one this large."""
 
 
 class DiskReader:
-    """The file system of the host, for reading."""
+    """Read-only access to the host's file system."""
 
     def open(self, path: str) -> File:
         # Without O_NONBLOCK, opening a named pipe would block until a writer opens it.

@@ -25,7 +25,7 @@ from storage.leader_epochs import LeaderEpochs
 _NO_EPOCH: Final = -1
 _NEVER: Final = 2**63
 LEAP_MAX: Final = 1 << 16
-"""A larger jump in the epoch between two batches is implausible."""
+"""The largest plausible jump in the leader epoch between two consecutive batches."""
 
 
 class _EpochSample(NamedTuple):
@@ -38,12 +38,14 @@ class _EpochSample(NamedTuple):
 
 
 class LeaderEpochCheck:
-    """Receives the batches of a log in order."""
+    """Compares the leader epochs of a log's batches, added in order, with its leader-epoch-checkpoint."""
 
     def __init__(
         self, files: ReadableFiles, directory: str, findings: Findings, first_offset: int, end_offset: int | None
     ) -> None:
-        """The file must be correct from `first_offset` up to `end_offset`, or to the end of the log if that is None."""
+        """Reads the checkpoint, which must be correct from `first_offset` up to `end_offset`, or to the log's end if
+        that is None.
+        """
         self._path = f"{directory}/{LEADER_EPOCH_CHECKPOINT}"
         self._findings = findings
         self._first_offset = first_offset
@@ -51,9 +53,9 @@ class LeaderEpochCheck:
         self._epoch = _NO_EPOCH
         """The epoch of the last batch that was accepted."""
         self._suspect: _EpochSample | None = None
-        """The previous batch, if it contradicts the file or the batch before it."""
+        """The previous batch, if its epoch contradicts the checkpoint or the batch before it."""
         self._is_wrong = False
-        """Whether the file is known to be wrong. One finding is enough."""
+        """Whether the checkpoint has already been reported as wrong. It is reported only once."""
         entries = self._read(files)
         self._is_there = entries is not None
         self._epochs = LeaderEpochs(entries if entries and not self._is_wrong else ())
@@ -78,7 +80,7 @@ class LeaderEpochCheck:
         return entries
 
     def epoch_at(self, offset: int) -> int | None:
-        """Returns the file's epoch for an offset, if the file has to be right there."""
+        """Returns the checkpoint's leader epoch for an offset, or None if the checkpoint cannot be relied on there."""
         is_covered = self._first_offset <= offset < self._end_offset and not self._is_wrong
         return self._epochs.epoch_for_offset(offset) if is_covered else None
 

@@ -19,9 +19,9 @@ class FindingKind(Enum):
     """Records or settings are lost, or will be at the next start; or the node will return wrong data or fail to
     start."""
     REPAIR = "repair"
-    """The next start repairs it, without losing more than the crash already did."""
+    """A problem that the next start repairs by itself, without losing more than the crash already did."""
     NOTE = "note"
-    """Legal, but worth knowing."""
+    """A valid state that the operator may still want to know about."""
 
 
 class Finding(NamedTuple):

@@ -23,7 +23,7 @@ class WrongEntries:
     def __init__(self, entry_bytes: int) -> None:
         self.count = 0
         self.position = 0
-        """The position of the first of them in the index."""
+        """The byte position of the first wrong entry in the index file."""
         self.offset = 0
         self.problem = ""
         self._entry_bytes = entry_bytes
@@ -39,16 +39,16 @@ class WrongEntries:
 
 
 class OffsetIndexCheck:
-    """Receives the batches of a segment in order."""
+    """Checks an offset index against its segment's batches, which are added in order."""
 
     def __init__(self, index: OffsetIndex) -> None:
         self.wrong = WrongEntries(offset_index.ENTRY_BYTES)
         self.due = 0
-        """`add` has nothing to do before this position."""
+        """The segment position that the next index entry points to. Batches before it need not be passed to `add`."""
         self._index = index
         self._slot = 0
         self._awaited: int | None = None
-        """The offset of the latest entry, until the batch that ends with it is seen."""
+        """The offset of the latest index entry, until the scan reaches the batch that ends with it."""
         self._next()
 
     def _next(self) -> None:
@@ -102,7 +102,10 @@ class OffsetIndexCheck:
 
 
 class TimeIndexCheck:
-    """Receives the batches of a segment in order, up to the first damaged one, which may have the largest timestamp."""
+    """Checks a time index against its segment's batches, which are added in order.
+
+    Stop at the first damaged batch, which may have the largest timestamp.
+    """
 
     def __init__(self, index: TimeIndex) -> None:
         self.wrong = WrongEntries(time_index.ENTRY_BYTES)

@@ -22,11 +22,11 @@ _MEANINGS: Final = {
 class SegmentFiles(NamedTuple):
     base_offset: int
     names: dict[str, str]
-    """Its file names by suffix. After a finished compaction they may still end with `.swap`."""
+    """The segment's file names by suffix. After a finished compaction they may still end with `.swap`."""
 
     @property
     def is_whole(self) -> bool:
-        """Whether it has a `.log` file, without which the indexes are useless."""
+        """Whether the segment has a `.log` file, without which its indexes are useless."""
         return LOG in self.names
 
     def name_of(self, suffix: str) -> str:

@@ -59,7 +59,7 @@ class ProducerFiles:
         self._producers = ProducerCheck(files, directory, first_offset)
         self._snapshots = [offset for offset in snapshots if offset >= first_offset]
         self._due = _NEVER
-        """The offset of the next snapshot."""
+        """The offset of the next producer snapshot to compare."""
         self._next()
         if self._due == first_offset:
             self._begin_with_snapshot()
@@ -87,7 +87,7 @@ class ProducerFiles:
         self._producers.add(batch)
 
     def skip(self) -> None:
-        """Called for a damaged range of the log."""
+        """Skips a damaged range of the log. The producer state is then unknown until the next snapshot."""
         self._producers.skip()
 
     def compare_snapshots(self, next_offset: int) -> None:
@@ -114,7 +114,10 @@ class ProducerFiles:
         return self._producers.first_undecided_offset
 
     def end_of_segment(self, segment: SegmentFiles, *, is_scanned: bool) -> None:
-        """`is_scanned` means that the next start rebuilds the index regardless of its content."""
+        """Checks a segment's transaction index after its last batch.
+
+        `is_scanned` means that the next start rebuilds the index regardless of its content.
+        """
         path = f"{self._directory}/{segment.name_of(TRANSACTION_INDEX)}"
         entries: list[transaction_index.AbortedTransaction] = []
         if TRANSACTION_INDEX in segment.names and not is_scanned:
@@ -136,7 +139,7 @@ class LogState(NamedTuple):
     recovery_point: int = 0
     log_start_offset: int = 0
     completes_all_indexes: bool = False
-    """Whether the next start completes old indexes of every segment, as it does for the metadata log."""
+    """Whether the next start extends outdated indexes in every segment, as it does for the metadata log."""
 
 
 class LogReport(NamedTuple):
@@ -152,7 +155,7 @@ class LogReport(NamedTuple):
 
 
 def nothing(_: object) -> None:
-    """The default callback for batches and progress."""
+    """Does nothing. This is the default callback for findings, steps and progress."""
 
 
 class LogCheck:
@@ -196,7 +199,7 @@ class LogCheck:
             findings.add(FindingKind.NOTE, directory, problem, "move them elsewhere, or use --repair")
         self._scanned_from = self._first_to_scan()
         self._number = 0
-        """The segment that is being checked."""
+        """The index of the segment that is being checked."""
         first_offset = self._segments[0].base_offset if self._segments else state.log_start_offset
         self._start_offset = max(first_offset, state.log_start_offset)
         self._next_offset = first_offset

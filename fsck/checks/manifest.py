@@ -31,7 +31,10 @@ def compare_manifest(
     broker_epochs: Collection[int],
     findings: Findings,
 ) -> dict[TopicPartition, LogReport]:
-    """Returns the reports with these losses. `broker_epochs` are the latest of all brokers, if they are known."""
+    """Reports the lost segments that only the manifest reveals, and returns the logs' reports updated with them.
+
+    `broker_epochs` are the latest epochs of all brokers, if known.
+    """
     found = dict(logs)
     with suppress(OSError):  # The other checks report files that cannot be read.
         epoch, manifests = read_manifest(files, path)

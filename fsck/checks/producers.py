@@ -23,7 +23,9 @@ from storage.transaction_index import AbortedTransaction
 
 
 class ProducerCheck:
-    """Receives the batches of a log in order, and is queried at each snapshot and at the end of each segment."""
+    """Replays a log's batches in order, and compares the resulting state with its producer snapshots and transaction
+    indexes.
+    """
 
     def __init__(self, files: ReadableFiles, directory: str, first_offset: int) -> None:
         # Nothing is written, because the state is never asked to take a snapshot.
@@ -31,19 +33,19 @@ class ProducerCheck:
         self._directory = directory
         self._state = self._new_state()
         self._start_offset = first_offset
-        """Where the replay began."""
+        """The offset at which the current replay began."""
         self._is_start_known = first_offset == 0
         self._is_whole = True
-        """Whether no offset is missing since."""
+        """Whether no offset has been missing since the current replay began."""
         self._has_gaps = False
-        """Whether an offset is missing anywhere."""
+        """Whether any offset has been missing in the log so far."""
         self._next_offset = first_offset
         self._has_segment_gaps = False
-        """Whether an offset is missing since `take_aborted`."""
+        """Whether an offset has been missing in the current segment."""
         self._aborted: list[AbortedTransaction] = []
         self._needless: list[AbortedTransaction] = []
         self._with_records: set[int] = set()
-        """Producers whose open transaction has a record that is still there."""
+        """The producers whose open transaction still has a record in the log."""
 
     def _new_state(self) -> ProducerState:
         return ProducerState(cast("Files", self._files), self._directory, is_new=True)
@@ -74,7 +76,7 @@ class ProducerCheck:
         self._is_whole, self._has_gaps, self._has_segment_gaps = False, True, True
 
     def skip(self) -> None:
-        """Called for a damaged range. The producer state is unknown until the next snapshot."""
+        """Skips a damaged range of the log. The producer state is then unknown until the next snapshot."""
         self._state = self._new_state()
         self._is_start_known = False
         self._note_gap()
@@ -91,8 +93,10 @@ class ProducerCheck:
         self._restart(decode_snapshot(data), offset)
 
     def compare(self, data: bytes, offset: int) -> str | None:
-        """Returns the problem with the snapshot at `offset`, once all earlier batches are added. Raises DecodeError if
-        it is invalid."""
+        """Compares the producer snapshot at `offset` with the batches added so far, and returns the problem, if any.
+
+        Raises DecodeError if the snapshot is invalid.
+        """
         entries = decode_snapshot(data)
         if offset != self._next_offset:
             self._note_gap()

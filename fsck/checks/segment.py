@@ -1,4 +1,4 @@
-"""One segment: its batches, and the two sparse indexes that point to them."""
+"""Checks one segment: its batches, and its offset index and time index."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ DECOMPRESSED_BYTES_MAX: Final = 128 << 20
 
 
 class BatchVisitor(Protocol):
-    """Receives the contents of a log's segments."""
+    """The callbacks to which a segment check passes valid batches and damaged ranges."""
 
     def on_batch(self, path: str, batch: RecordBatch) -> None:
         """Called for each valid batch in order."""
@@ -77,8 +77,11 @@ class SegmentCheck:
     def run(
         self, reader: BatchVisitor, epoch_at: Callable[[int], int | None], on_progress: Callable[[int], None]
     ) -> int:
-        """Scans the segment, and returns the offset after its last valid batch. The holes are those that a node's
-        scrubber finds. `epoch_at` looks an offset up in the leader epoch checkpoint."""
+        """Checks the segment, and returns the offset after its last valid batch.
+
+        It finds the same damaged ranges as a node's scrubber. `epoch_at` looks an offset up in the leader epoch
+        checkpoint.
+        """
         file = self._files.open(self._path)
         chain = BatchChain(file, self._size, self._segment.base_offset, self._end_offset)
         offsets, times = self._offsets, self._times

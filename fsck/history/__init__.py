@@ -1,4 +1,5 @@
-"""`barnabas keep-history`: ends two histories of a cluster by keeping one. It runs on each stopped node.
+"""`barnabas keep-history`: resolves a cluster that has split into two diverged histories, by keeping one of them. It
+runs on each stopped node. Start reading at planning.py.
 
     export.py       the file that carries the metadata of a node without a vote to a voter
     kept_image.py   the metadata with which the cluster continues

@@ -1,4 +1,7 @@
-"""The file that carries the kept metadata from a node without a vote to a voter: a checksum, and then MessagePack."""
+"""The file that carries the kept metadata from a node outside the controller quorum to a voter.
+
+It has a checksum, followed by MessagePack.
+"""
 
 from __future__ import annotations
 
@@ -20,12 +23,12 @@ class HistoryExport(msgspec.Struct, frozen=True):
     cluster_id: str | None
     side: tuple[int, ...]
     voters: dict[int, Uuid | None]
-    """Their directory ids, which a static quorum lacks."""
+    """The directory id of each voter by node id; None in a static quorum."""
     offset: int
     epoch: int
     snapshot: bytes
     batches: bytes
-    """The metadata log from before the choice."""
+    """The batches of the metadata log, as it was before `keep-history` ran."""
 
 
 def encode_export(export: HistoryExport) -> bytes:
@@ -34,7 +37,10 @@ def encode_export(export: HistoryExport) -> bytes:
 
 
 def read_export(files: ReadableFiles, path: str) -> HistoryExport:
-    """Raises DecodeError and OSError."""
+    """Reads the file that `keep-history` exported on the chosen node.
+
+    Raises DecodeError if it is damaged, and OSError.
+    """
     content = files.read_bytes(path)
     body = content[_CRC_BYTES:]
     if crc32c(body) == int.from_bytes(content[:_CRC_BYTES]):

@@ -19,7 +19,7 @@ from protocol.extensions.log_recovery import UNKNOWN, Candidate, PendingElection
 from protocol.ids import TopicPartition
 
 PRODUCER_ID_GAP: Final = 1_000_000_000
-"""More than the other history can have given to producers that still run."""
+"""How many producer ids are skipped: more than the discarded history can have given to producers that still run."""
 
 
 def list_complete_replicas(partition: PartitionRegistration) -> list[int]:
@@ -29,8 +29,11 @@ def list_complete_replicas(partition: PartitionRegistration) -> list[int]:
 
 
 def choose_source(partition: PartitionRegistration, side: Collection[int], absent: Collection[int] = ()) -> int:
-    """Prefers even a lagging replica on the kept side, because any other may have the other history's records.
-    The `absent` brokers are known to have no folder for it."""
+    """Returns the replica from which a partition continues.
+
+    It prefers even a lagging replica on the kept `side`, because any other may have the discarded history's records.
+    The `absent` brokers are known to have no folder for the partition.
+    """
     ranked = [*list_complete_replicas(partition), *without(partition.replicas, partition.adding_replicas)]
     return min(ranked, key=lambda each: (each in absent, each not in side))
 
@@ -38,7 +41,10 @@ def choose_source(partition: PartitionRegistration, side: Collection[int], absen
 def choose_sources(
     image: MetadataImage, side: Sequence[int], folders: Collection[TopicPartition]
 ) -> dict[TopicPartition, int]:
-    """`folders` are those of the side's first node."""
+    """Returns the replica from which each partition continues.
+
+    `folders` are the partitions that have a folder on the first node of `side`.
+    """
     sources = {}
     for topic, index, partition in image.topics.partitions():
         name = TopicPartition(topic.name, index)

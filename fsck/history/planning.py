@@ -37,7 +37,7 @@ _EPOCH_MAX: Final = 2**31 - 1 - EPOCH_GAP
 
 
 class HistoryError(Exception):
-    """The choice cannot be applied to this node. Nothing has been changed."""
+    """`keep-history` cannot be applied to this node. Nothing has been changed."""
 
 
 class NodeFacts(NamedTuple):
@@ -45,7 +45,7 @@ class NodeFacts(NamedTuple):
     cluster_id: str | None
     metadata_dir: str
     metadata_folder: str
-    """The name of the node's own metadata log, which an unfinished choice may have set aside."""
+    """The folder name of the node's own metadata log, which an interrupted `keep-history` may have renamed."""
     earlier_choice: HistoryChoice | None
     image: MetadataImage
     end: OffsetAndEpoch
@@ -66,7 +66,7 @@ class KeepPlan(NamedTuple):
     lagging: list[TopicPartition]
     """The partitions that continue from a replica that was not in sync."""
     elsewhere: list[TopicPartition]
-    """The partitions without a replica on the kept side."""
+    """The partitions that have no replica on the nodes whose history is kept."""
     side: Sequence[int]
     needs_voter: bool
     """Whether this node has no vote, so that a voter must continue its metadata."""
@@ -75,13 +75,19 @@ class KeepPlan(NamedTuple):
 class DiscardPlan(NamedTuple):
     choice: HistoryChoice
     logs: list[LogFolder]
-    """An estimate by the node's own metadata. The kept metadata decides."""
+    """The logs that are expected to be set aside, judging by the node's own metadata.
+
+    The kept metadata decides in the end.
+    """
     imported: HistoryExport | None = None
-    """The metadata with which this voter continues."""
+    """The metadata that was exported by the chosen node, if this voter is to continue with it."""
 
 
 def read_facts(files: Files, log_dirs: Sequence[str]) -> NodeFacts:
-    """Raises HistoryError, DirectoryError, DecodeError and OSError."""
+    """Reads what `keep-history` needs to know from a stopped node's directories.
+
+    Raises HistoryError, DirectoryError, DecodeError and OSError.
+    """
     identities = {each: read_meta_properties(files, each) for each in log_dirs}
     first = identities[log_dirs[0]]
     if first is None or first.node_id is None:
@@ -139,8 +145,11 @@ def is_complete(metadata: SalvagedMetadata, lost_end: OffsetAndEpoch | None) -> 
 
 
 def plan_choice(facts: NodeFacts, side: Sequence[int], imported: HistoryExport | None = None) -> KeepPlan | DiscardPlan:
-    """`side` are the nodes whose records are kept. The first one's metadata is; if that node has no vote, one voter
-    gets it as `imported`. Raises HistoryError."""
+    """Decides whether this node keeps or discards its metadata. Raises HistoryError.
+
+    `side` lists the nodes whose records are kept. The metadata of the first one is kept; if that node is not a voter,
+    one voter gets the metadata as `imported`.
+    """
     if imported is not None:
         choice = _build_choice(facts)
         _check_can_import(facts, side, imported, choice)
@@ -176,7 +185,9 @@ def _check_can_import(facts: NodeFacts, side: Sequence[int], imported: HistoryEx
 
 
 def _rank_node(facts: NodeFacts) -> int:
-    """Returns a number that no other node with this metadata has."""
+    """Returns this node's index among the voters and brokers in its metadata, which no other node with that metadata
+    shares.
+    """
     others = {facts.node_id, *facts.image.cluster.brokers} - set(facts.voter_ids)
     return [*sorted(facts.voter_ids), *sorted(others)].index(facts.node_id)
 

@@ -63,7 +63,10 @@ def _keep(files: Files, facts: NodeFacts, plan: KeepPlan, stray_name: str, now_m
 
 
 def _export(files: Files, facts: NodeFacts, plan: KeepPlan, stray_name: str, now_ms: int) -> None:
-    """This node then fetches the metadata like all others, so it cannot start before a voter has the file."""
+    """Writes the kept metadata to a file for a voter, and sets this node's own metadata log aside.
+
+    The node then fetches the metadata like all others, so it cannot start before a voter has the file.
+    """
     voters = facts.membership.voters
     export = HistoryExport(
         cluster_id=facts.cluster_id,
@@ -127,7 +130,10 @@ def _encode_snapshot(facts: NodeFacts, plan: KeepPlan, now_ms: int) -> bytes:
 
 
 def _write_snapshot(files: Files, log_dir: str, snapshot_id: OffsetAndEpoch, content: bytes) -> None:
-    """The snapshot appears atomically. The next start begins the log there, as it does after fetching one."""
+    """Writes a metadata snapshot atomically.
+
+    The next start begins the log there, as it does after fetching a snapshot.
+    """
     raw = SnapshotFileWriter(files, f"{log_dir}/{DIRECTORY_NAME}", snapshot_id)
     raw.append(content)
     raw.freeze()

@@ -1,4 +1,4 @@
-"""Repairs the problems that fsck/checks finds in a stopped node's log directories.
+"""Repairs the problems that fsck/checks finds in a stopped node's log directories. Start reading at directory.py.
 
     directory.py   plans the ordered steps for all log directories of one node
       salvage.py     decides which batches of a log are kept, and which offsets are lost

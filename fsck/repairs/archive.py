@@ -22,7 +22,10 @@ _END: Final = bytes(2 * _BLOCK_BYTES)
 
 class Archive:
     def __init__(self, files: Files, directory: str, name: str, *, owner: tuple[int, int] = (0, 0)) -> None:
-        """The file is created with the first member. `owner` is the user and group of its members."""
+        """Prepares the archive, whose file is created when the first file is backed up.
+
+        `owner` is the user and group of its members.
+        """
         self.path = f"{directory}/{name}"
         self._files = files
         self._directory = directory
@@ -58,7 +61,9 @@ class Archive:
         self._kept.update(added)
 
     def _free_path(self) -> str:
-        """Returns the path, numbered if an earlier repair in the same second has used it."""
+        """Returns an unused path for the archive, numbered if an earlier repair in the same second has taken the
+        name.
+        """
         stem = self.path.removesuffix(SUFFIX)
         others = (f"{stem}-{number}{SUFFIX}" for number in count(2))
         return next(path for path in chain([self.path], others) if not self._files.exists(path))

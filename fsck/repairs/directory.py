@@ -57,15 +57,15 @@ class ClusterInfo(NamedTuple):
 
     topics: Mapping[str, Uuid] = {}
     others: Mapping[TopicPartition, Sequence[int]] = {}
-    """Other brokers that have replicas of a partition."""
+    """For each partition, the other brokers that have a replica."""
     places: Mapping[TopicPartition, Uuid] = {}
-    """The directory of this node in which a partition belongs."""
+    """For each partition on this node, the id of the log directory that it is assigned to."""
     registered: Mapping[int, Sequence[Uuid]] = {}
     """The ids of the directories of each broker."""
     node_id: int | None = None
     """The node that owns these directories."""
     main_id: Uuid | None = None
-    """The id of the directory with the metadata log, by which the node votes."""
+    """The id of the directory with the metadata log, which identifies the node as a voter."""
     is_alone: bool = False
     """Whether this is a single-node cluster."""
 
@@ -323,7 +323,7 @@ class _Planner:
         return self._is_only_replica or (self._cluster.is_alone if others is None else not others)
 
     def _leave_to_others(self, location: LogLocation) -> None:
-        """Skips a log whose lost records other brokers may have."""
+        """Reports a damaged log as not repaired, because other brokers may have its lost records."""
         others = self._cluster.others.get(location.topic_partition)
         if others is None:
             problem = "records are damaged, and it is not known here whether other brokers have replicas"

@@ -54,7 +54,7 @@ class Owner(NamedTuple):
     main: str | None
     """The directory with the metadata log, which takes precedence in a conflict."""
     main_id: Uuid | None
-    """The required id of that directory."""
+    """The directory id that the directory with the metadata log must have."""
     is_alone: bool
     """Whether this is a single-node cluster, whose id no other node has to know."""
 
@@ -62,7 +62,10 @@ class Owner(NamedTuple):
 def plan_identities(
     files: Files, paths: Sequence[str], owner: Owner, *, new_uuid: Callable[[], Uuid]
 ) -> tuple[list[IdentityStep], list[UnrepairedDamage]]:
-    """Returns the files to write, and the problems that cannot be resolved locally."""
+    """Plans the repair of each directory's meta.properties.
+
+    Returns the steps, and the problems that cannot be resolved locally.
+    """
     return _Planner(files, paths, owner, new_uuid).plan()
 
 

@@ -68,7 +68,7 @@ class LogStep:
         topic_id: Uuid | None,
         now_ms: int,
     ) -> None:
-        """`topic_id` is for a log that has lost its own."""
+        """`topic_id` is written to the log if its own topic id is lost."""
         self.directory = location.directory
         self.path = location.path
         self.topic_partition = location.topic_partition
@@ -168,8 +168,10 @@ class LogStep:
             self._remove([PARTITION_METADATA])
 
     def _rebuilt_files(self, names: Sequence[str]) -> list[tuple[int, str]]:
-        """Return the files that recovery writes again. It cannot do that for the first producer snapshot of a tiered
-        log, which has the state of the remote part."""
+        """Returns the base offset and suffix of each file that recovery writes again.
+
+        This excludes a tiered log's first producer snapshot, which has the state of the remote part.
+        """
         first = remote_end_offset(self._files, self.path)
         return [each for each in _beside(names) if each != (first, SNAPSHOT)]
 

@@ -46,7 +46,7 @@ class LostRange(NamedTuple):
 
     first_offset: int
     last_offset: int | None
-    """None if the end of the log is unknown."""
+    """The last lost offset, or None if the end of the log is unknown."""
 
 
 class SegmentPlan(NamedTuple):
@@ -57,7 +57,7 @@ class SegmentPlan(NamedTuple):
     pieces: Sequence[tuple[int, int]]
     """The start and end of each byte range to keep."""
     edits: Sequence[tuple[int, bytes]]
-    """Corrections within these ranges: the position in the current file, and the right bytes."""
+    """Corrections within the kept byte ranges, each as its position in the current file and the right bytes."""
 
     @property
     def new_name(self) -> str:
@@ -96,12 +96,12 @@ class LogPlan(NamedTuple):
 
 
 class _Source(NamedTuple):
-    """A segment file. A missing one has no name."""
+    """A segment file to salvage batches from. `name` is empty if the file is missing."""
 
     first_offset: int
     name: str
     is_emptied: bool = False
-    """Whether it is empty but once had batches."""
+    """Whether the file is empty, although its indexes show that it once had batches."""
 
 
 class _EpochRun(NamedTuple):
@@ -111,7 +111,7 @@ class _EpochRun(NamedTuple):
     batches: int
     source: int
     position: int
-    """Where the first of them is."""
+    """The file position of the first batch in this run."""
 
 
 def plan_salvage(
@@ -124,9 +124,12 @@ def plan_salvage(
     incomplete: Collection[int] = (),
     epochs: LeaderEpochs | None = None,
 ) -> LogPlan:
-    """Plans which batches of a log to keep. `end_offset` is a lower bound of its end, if known, and exact with
-    `is_end_exact`. `start_offset` is the start of a log that has no files left. For `incomplete`, see LogReport.
-    Pass `epochs` only if they are known to be right: batches that contradict them are corrected."""
+    """Plans which batches of a damaged log to keep.
+
+    `end_offset` is a lower bound of the log's end, if known, and exact with `is_end_exact`. `start_offset` is the start
+    of a log that has no files left. `incomplete` are the base offsets of the segments that are lost or have lost their
+    end. Pass `epochs` only if they are known to be right: batches that contradict them are corrected.
+    """
     return _Salvage(
         files, directory, end_offset, incomplete, epochs, is_end_exact=is_end_exact, start_offset=start_offset
     ).run()
@@ -158,14 +161,14 @@ class _Salvage:
         self._kept_up_to = self._next_offset
         self._lost: list[LostRange] = []
         self._broken: list[DamagedRange] = []
-        """Damaged ranges that wait for the next valid batch, which shows the missing offsets."""
+        """The damaged ranges since the last valid batch. The next valid batch shows which offsets they had."""
         self._pieces: list[tuple[int, int]] = []
         self._first_offset: int | None = None
         """The offset of the first kept batch of the current file."""
         self._edits: list[list[tuple[int, bytes]]] = [[] for _ in self._sources]
         self._runs: list[_EpochRun] = []
         self._kept_bounds = array("Q")
-        """The start and end offsets, in turn, of the ranges of kept batches that have records."""
+        """The offset ranges of the kept batches that have records, as a flat list of alternating starts and ends."""
         self._misplaced: list[range] = []
         """The offsets of the intact batches that are not kept."""
 
@@ -262,7 +265,9 @@ class _Salvage:
     # damaged parts
 
     def _settle(self, number: int, file: File, following: int | None) -> None:
-        """Resolves the damaged ranges before a valid batch or the end of a file."""
+        """Restores the batch in the pending damaged ranges if only its header is wrong, and otherwise records their
+        offsets as lost.
+        """
         broken, self._broken = self._broken, []
         if not broken:
             return
@@ -404,8 +409,10 @@ def _is_damaged(files: ReadableFiles, path: str, base_offset: int) -> bool:
 
 
 def _begins_at(files: ReadableFiles, directory: str, name: str) -> int | None:
-    """Returns the offset of the first batch; None if there is none. It may be corrupt, so the next two are
-    consulted."""
+    """Returns the offset at which a segment file begins, or None if it has no valid batch.
+
+    The first batch's offset may be damaged, so it is compared with the next two.
+    """
     path = f"{directory}/{name}"
     offsets = [each.base_offset for each in islice(_valid_batches(files.open(path), files.file_size(path)), 3)]
     return sorted(offsets)[len(offsets) // 2] if offsets != sorted(offsets) else offsets[0] if offsets else None

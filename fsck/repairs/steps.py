@@ -15,7 +15,7 @@ class LostRecords(NamedTuple):
     topic_partition: TopicPartition
     first_offset: int
     last_offset: int | None
-    """None means up to the unknown end of the log."""
+    """The last lost offset, or None if the loss reaches to the unknown end of the log."""
 
     def __str__(self) -> str:
         if self.last_offset is None:
@@ -36,7 +36,7 @@ class UnrepairedDamage(NamedTuple):
 class Step(Protocol):
     @property
     def directory(self) -> str:
-        """The log directory in which it works."""
+        """The log directory in which the step works."""
         ...
 
     @property
@@ -44,7 +44,7 @@ class Step(Protocol):
 
     @property
     def text(self) -> str:
-        """Its description, printed as `FILE: <text>`."""
+        """The step's description, printed as `FILE: <text>`."""
         ...
 
     @property
@@ -52,14 +52,14 @@ class Step(Protocol):
 
     @property
     def notes(self) -> Sequence[str]:
-        """Warnings that the operator must see first."""
+        """Warnings that the operator must see before the step runs."""
         ...
 
     @property
     def size(self) -> int:
-        """The maximum number of bytes that it writes, including the backup."""
+        """The maximum number of bytes that the step writes, including the backup."""
         ...
 
     def run(self, archive: Archive) -> None:
-        """Raises OSError and StorageError."""
+        """Runs the step, first backing up the files that it changes in `archive`. Raises OSError and StorageError."""
         ...
