@@ -10,15 +10,15 @@ from tests.support.waiting import wait_until
 
 
 class StreamsMember:
-    """Its topology has one subtopology, which joins the sources and has one store."""
+    """Its topology has one subtopology, which joins the sources and has one store. 0 `replicas` means the default."""
 
-    def __init__(self, client: Client, group: str, member_id: str, *sources: str) -> None:
+    def __init__(self, client: Client, group: str, member_id: str, *sources: str, replicas: int = 0) -> None:
         self._client = client
         joined = Heartbeat.CopartitionGroup(source_topics=list(range(len(sources))))
         subtopology = Heartbeat.Subtopology(
             subtopology_id="0",
             source_topics=list(sources),
-            state_changelog_topics=[Heartbeat.TopicInfo(name=f"{group}-store-changelog")],
+            state_changelog_topics=[Heartbeat.TopicInfo(name=f"{group}-store-changelog", replication_factor=replicas)],
             copartition_groups=[joined],
         )
         self._request = Heartbeat(

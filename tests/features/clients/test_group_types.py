@@ -175,6 +175,17 @@ def test_kafka_streams_groups_deletes_only_internal_topics(
     assert {source.topic, other.topic} <= set(topic_names(client))
 
 
+def test_a_changelog_topic_that_cannot_be_created_is_explained_with_its_cause(run: Commands, client: Client) -> None:
+    def explain() -> str:
+        member.beat()
+        return "\n".join(run.rows("explain group greedy")[0]["explanation"])
+
+    run.text("topic create visits")
+    member = StreamsMember(client, "greedy", "first", "visits", replicas=3)
+    wait_until(lambda: re.search(r"Creation failed: greedy-store-changelog \(.*replica", explain()))
+    member.leave()
+
+
 def test_a_streams_group_shows_why_it_is_not_ready_and_which_tasks_wait(run: Commands, client: Client) -> None:
     def explained() -> str:
         return "\n".join(run.rows("explain group totals")[0]["explanation"])
