@@ -17,6 +17,7 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from itertools import product
 from pathlib import Path
+from textwrap import indent
 from typing import Any, BinaryIO, Final
 
 import msgspec
@@ -128,7 +129,8 @@ def fill_bundle(
     found = findings(snapshot)
     bundle.add_text(
         "findings.txt",
-        "\n\n".join(f"{each.severity.value}: {each.text}\n  {each.remedy}" for each in found) or "Nothing is wrong.",
+        "\n\n".join(f"{each.severity.value}: {each.text}\n{indent(each.remedy, '  ')}" for each in found)
+        or "Nothing is wrong.",
         "the findings of `barnabas doctor`",
     )
     bundle.add_json("snapshot.json", msgspec.to_builtins(snapshot), "the data behind these findings")

@@ -82,7 +82,7 @@ INCIDENTS = {
         "listener-unreachable",
         STOPPED + "a port of {} is closed",
     ),
-    "registry_down": (lock_registry_out, "registry-failing", "the schema registry of {} fails"),
+    "registry_down": (lock_registry_out, "registry-failing", "the schema registry of {} is failing"),
     "disk_full": (lambda host: filled(host.disk.path), "disk-nearly-full", "the disk of {} is running out of space"),
     "wrong_name": (
         lambda host: use_own_certificate(host, "www.example"),

@@ -47,6 +47,6 @@ def test_the_report_names_the_user_the_topic_and_the_command(tmp_path):
     output = subprocess.run(line, cwd=tmp_path, capture_output=True, text=True, timeout=DEADLINE_S).stdout
     denied, _, logins = output.partition("_ test_logins _")
     assert "the user shop may not use topic orders" in denied
-    assert "If it writes: barnabas acl allow User:shop produce,describe-configs topic orders\n" in denied
+    assert "If it writes:\n    barnabas acl allow User:shop produce,describe-configs topic orders\n" in denied
     assert "the user shop has failed to log in" in logins
     assert "may not use" not in logins and "the user untrusted" not in logins
