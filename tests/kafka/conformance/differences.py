@@ -484,12 +484,11 @@ DIFFERENCES: tuple[Difference, ...] = (
     ),
     Difference(
         "StreamsGroupHeartbeat",
-        "^$",
-        "^$",
+        "a_join_beside_topics",
+        "",
         "A join of repartition topics is sized by its own topics, if other repartition topics have given partition "
         "counts that differ from each other or from the join's existing topics.",
         "Apache Kafka assigns no tasks, and the application shuts down. It runs with the classic protocol.",
-        unshown="tests/unit/broker/coordinator/groups/streams/test_layout.py has such topologies",
     ),
     Difference(
         "StreamsGroupHeartbeat",

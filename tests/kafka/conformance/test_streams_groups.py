@@ -149,6 +149,24 @@ def topics_that_do_not_fit(b: Client, v: int) -> None:
         described(b, v, group)
 
 
+@cases(API, LAST)
+def a_join_beside_topics_of_given_sizes(b: Client, v: int) -> None:
+    topic, _ = topic_to_read(b, partitions=3)
+    joined, others = (
+        [{"name": b.name(each)} for each in "rs"],
+        [{"name": b.name(f"n{n}"), "partitions": n} for n in (2, 4)],
+    )
+    subtopologies = [
+        reading(topic, repartition_sink_topics=[each["name"] for each in (*joined, *others)]),
+        reading(name="1", repartition_source_topics=joined, copartition_groups=[{"repartition_source_topics": [0, 1]}]),
+        reading(name="2", repartition_source_topics=others),
+    ]
+    joining = {"group_id": b.name("g"), "member_id": "m", "rebalance_timeout_ms": 30000, **holding()}
+    statuses = b.quietly(API, v, **joining, topology={"subtopologies": subtopologies})["status"]
+    b.note("the statuses", sorted(each["status_code"] for each in statuses))
+    b.settle()
+
+
 @cases(API, ALL)
 def refused(b: Client, v: int) -> None:
     topic, _ = topic_to_read(b)
