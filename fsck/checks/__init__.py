@@ -1,4 +1,6 @@
-"""Read-only checks of a stopped node's log directories. Each finding has a location, a problem and a remedy.
+"""Read-only checks of a stopped node's log directories. Start reading at directory.py.
+
+Each finding has a location, a problem and a remedy.
 
     log.py             one log, using:
       layout.py          its files, and leftovers
@@ -9,6 +11,6 @@
     findings.py        the results; remedies.py has the advice
     disk_reader.py     read-only access to the host's file system
 
-The behaviour of the next start (storage/log_loader.py) defines which states are normal after a crash and which are damage.
-fsck/metadata_check.py adds checks for the metadata log. Kafka has no counterpart.
+The behaviour of the next start (storage/log_loader.py) defines which states are normal after a crash and which are
+damage. fsck/metadata_check.py adds checks for the metadata log. Kafka has no counterpart.
 """

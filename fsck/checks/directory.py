@@ -102,7 +102,7 @@ class DirectoryCheck:
         self.topics: Mapping[str, Uuid] | None = None
         self.voters: Mapping[int, Uuid] = {}
         self.sole_replicas: Mapping[TopicPartition, tuple[int, Uuid | None]] = {}
-        """The topic ids by name, from the metadata log; None if that log is not in this directory."""
+        """The partitions with a single replica, from the metadata log if that is in this directory."""
 
     def run(self) -> DirectoryReport:
         recovery_points = self._read_offsets(RECOVERY_POINT_CHECKPOINT, "the next start reads all logs whole")
