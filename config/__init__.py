@@ -1,4 +1,5 @@
-"""Configuration: Kafka's keys, files, environment variables and overrides, as typed values.
+"""Reads and validates configuration: Kafka's keys from files, environment variables and overrides, as typed values.
+Start reading at `properties.py`.
 
 `keys.py` is the table of all keys, with type, default, limits, update mode, and whether each has an effect here. The
 attributes of `NodeConfig`, docs/reference/configuration.md, DescribeConfigs responses and validation all derive from

@@ -11,7 +11,7 @@ from typing import Any, Final
 import msgspec
 
 HISTORY_KEY: Final = "barnabas.apply.history"
-"""The setting in which each broker keeps its record of `commands/cluster_file/history.py`."""
+"""The setting in which each broker stores its history of applied cluster files (`commands/cluster_file/history.py`)."""
 
 
 class Action(Enum):
@@ -24,26 +24,29 @@ class ApplyRequest(msgspec.Struct, frozen=True):
     node_id: int
     file: str
     registry_url: str | None
-    """The node's own registry."""
+    """The URL of the node's own schema registry, if it has one."""
     reads_environment: bool
-    """Whether variables may name another registry."""
+    """Whether environment variables may select another schema registry."""
     is_new_cluster: bool
     expects_brokers: bool
-    """Whether more brokers may join."""
+    """Whether more brokers may still join the cluster."""
     action: Action = Action.APPLY
     running_brokers: list[int] = []
     histories: dict[int, str] = {}
-    """The value of HISTORY_KEY by broker."""
+    """Each broker's history of applied cluster files (the value of HISTORY_KEY), by broker id."""
 
 
 class FileContent(msgspec.Struct, frozen=True):
     topics: list[Any]
-    """Each is a topic of a CreateTopics request."""
+    """The topics that the cluster file declares, each as an entry of a CreateTopics request."""
     schema_files: list[str]
 
 
 class PeerRequest(msgspec.Struct, frozen=True):
-    """A request for another broker. The node returns the response, or the text of an error."""
+    """A request that the applying process asks its node to send to another broker.
+
+    The node returns the response, or the text of an error.
+    """
 
     broker: int
     request: Any
@@ -55,8 +58,8 @@ class ApplyReport(msgspec.Struct, frozen=True, kw_only=True):
     skipped: list[str] = []
     warnings: list[str] = []
     problems: list[str] = []
-    """Why the file is not applied, or not completely."""
+    """The reasons why the cluster file was not applied, or only partly."""
     possible_topics: list[str] = []
-    """The words of an invalid file, any of which may declare a topic."""
+    """The words in an invalid cluster file. Any of them may be the name of a topic that the file meant to declare."""
     is_temporary: bool = False
     """Whether a later attempt may succeed."""

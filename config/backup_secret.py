@@ -1,4 +1,4 @@
-"""The secret of an encrypted backup, and the setting and the variable that hold it."""
+"""Parses the secret of an encrypted backup, which comes from a setting or an environment variable."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ class BackupSecret:
 
     @property
     def id(self) -> bytes:
-        """Names the secret in objects and messages, and does not reveal it."""
+        """A short id that identifies the secret in backup objects and messages, without revealing it."""
         return hmac.digest(self.value, b"barnabas backup secret id", "sha256")[:ID_BYTES]
 
 
 def parse_secret(text: str) -> BackupSecret:
-    """Raises ConfigError, which never quotes the text.
+    """Parses a backup secret of 64 hexadecimal digits. Raises ConfigError, which never quotes the text.
 
     A password is refused, because anyone who reads the store could try guesses offline. So is an empty text: an unset
     shell variable must not turn the encryption off.
@@ -47,7 +47,7 @@ def parse_secret(text: str) -> BackupSecret:
 
 
 def secret_of(config: NodeConfig) -> BackupSecret | None:
-    """Raises ConfigError."""
+    """Returns the node's backup secret, or None if it has none. Raises ConfigError if the secret is malformed."""
     text = config.barnabas_backup_secret
     return None if text is None else parse_secret(text)
 

@@ -105,7 +105,10 @@ def merge_layers(static: Mapping[str, str], *layers: Mapping[str, str]) -> dict[
 
 
 def within_bounds(static: NodeConfig, texts: Mapping[str, str]) -> dict[str, str]:
-    """Clamps every value to the bounds in the file. Values may have been stored under wider bounds."""
+    """Returns the settings with each group type's `assignment.interval.ms` clamped to the bounds in `static`.
+
+    A value may have been stored under wider bounds.
+    """
     bounded = dict(texts)
     for kind in ("consumer", "share", "streams"):
         name = f"group.{kind}.assignment.interval.ms"
@@ -138,7 +141,8 @@ def stored_key_problem(name: str, text: str, *, is_cluster_default: bool) -> str
 
 
 def check_key(name: str, text: str, *, is_cluster_default: bool) -> None:
-    """Raises ConfigError unless this value may be set dynamically, for one broker or for all.
+    """Checks that a broker key may be set dynamically to this value, for one broker or for all. Raises ConfigError if
+    not.
 
     An unknown key is accepted, as in a file. Raises UnknownKeyError if it asks for an unsupported security feature.
     """

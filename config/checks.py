@@ -63,7 +63,7 @@ ANONYMOUS = "User:ANONYMOUS"
 
 
 def relation_problems(config: NodeConfig) -> list[str]:
-    """Returns every contradiction, as a sentence that names the keys and the remedy."""
+    """Returns every contradiction between settings, each as a sentence that names the keys and the remedy."""
     parts = (
         _number_problems,
         _log_problems,
@@ -130,7 +130,9 @@ def _for_no_listener(config: NodeConfig) -> Iterator[str]:
 
 
 def find_key(name: str) -> ConfigKey | None:
-    """Returns the key of a name, which may have the form `listener.name.NAME.KEY`; None if there is none."""
+    """Returns the definition of a broker key, whose name may have the form `listener.name.NAME.KEY`; None if it is
+    unknown.
+    """
     key = BROKER_KEYS.get(name) or tiered_storage.find_plugin_key(name)
     match = None if key else _LISTENER_KEY.fullmatch(name)
     if match is None:
@@ -141,7 +143,7 @@ def find_key(name: str) -> ConfigKey | None:
 
 
 def refusals(config: NodeConfig) -> dict[str, str]:
-    """Returns, by key, why the node must not start with that setting ignored."""
+    """Returns the unsupported settings that must prevent the node from starting, each with the reason."""
     found: dict[str, str] = {}
     refused_class = authorizer.refusal(config)
     for name, text in config.original.items():

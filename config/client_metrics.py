@@ -58,7 +58,7 @@ class Subscription(NamedTuple):
     """The settings of a subscription, which have passed `check_client_metrics`."""
 
     metrics: tuple[str, ...]
-    """Prefixes of the names of metrics; `*` stands for all."""
+    """The name prefixes of the subscribed metrics; `*` stands for all."""
     interval_ms: int
     match: Mapping[str, re.Pattern[str]]
     """Patterns by client attribute. Each must match the whole attribute."""

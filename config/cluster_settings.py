@@ -1,4 +1,4 @@
-"""The settings that a node shares with its cluster, and one set of them for nodes that disagree. Pure.
+"""Selects the settings that a node shares with its cluster, and merges them across nodes that disagree. No I/O.
 
 Kafka keeps a node's file out of the metadata. So brokers report these settings to `join` and to the backup.
 """
@@ -16,7 +16,10 @@ from config.key_scopes import Scope, find_scope, find_table_name
 from config.safest_values import COMPARED_KEYS, find_differences, list_synonyms, read_value
 
 ClusterSettings: TypeAlias = Mapping[str, str | None]
-"""Only the keys that are set, as they are written. A value of None is withheld, because it may be secret."""
+"""A node's cluster-level settings as written, by key.
+
+Only keys that are set appear; a value is None if it is withheld as a possible secret.
+"""
 
 _URL_WITH_LOGIN: Final = re.compile(r"://[^/\s]*@")
 
@@ -24,7 +27,7 @@ _URL_WITH_LOGIN: Final = re.compile(r"://[^/\s]*@")
 class Conflict(NamedTuple):
     key: str
     values: Mapping[int, str]
-    """By node, as text for a message."""
+    """The key's value on each node, formatted for a message."""
 
     def __str__(self) -> str:
         values = ", ".join(f"{value or 'empty'} on node {node}" for node, value in sorted(self.values.items()))
@@ -32,7 +35,10 @@ class Conflict(NamedTuple):
 
 
 def select_cluster_settings(settings: ClusterSettings) -> dict[str, str | None]:
-    """Unknown keys are left out: they have no effect, and may be a plug-in's secrets."""
+    """Returns the settings that apply to the whole cluster, with None for secret values.
+
+    Unknown keys are left out: they have no effect, and may be a plug-in's secrets.
+    """
     selected = {}
     for name, value in sorted(settings.items()):
         table_name = find_table_name(name, settings)
@@ -47,13 +53,19 @@ def is_secret(table_name: str, value: str) -> bool:
 
 
 def report_settings(static: Mapping[str, str], per_broker: Mapping[str, str]) -> dict[str, str | None]:
-    """A dynamic setting of one broker reaches no other node either, so it counts like a line of its file."""
+    """Returns the cluster-level settings that a broker reports, from its file and its per-broker dynamic settings.
+
+    The latter count like lines of its file, because they reach no other node either.
+    """
     return select_cluster_settings(merge_layers(static, usable_settings(per_broker, is_cluster_default=False)))
 
 
 def merge_settings(nodes: Mapping[int, ClusterSettings]) -> dict[str, str | None]:
-    """Retention and durability get their safest values. Any other key gets the most frequent value of the nodes that
-    set it, or in a tie that of the lowest id: older releases left the user's settings on the first node alone."""
+    """Merges the settings of several nodes into one set.
+
+    Retention and durability get their safest values. Any other key gets the most frequent value among the nodes that
+    set it, or in a tie that of the lowest id: older releases left the user's settings on the first node alone.
+    """
     ordered = [nodes[node] for node in sorted(nodes)]
     merged = dict(ordered[0])
     for name in _list_other_keys(nodes):
@@ -82,7 +94,7 @@ def find_conflicts(nodes: Mapping[int, ClusterSettings]) -> list[Conflict]:
 
 
 def find_safer_values(own: ClusterSettings, other: ClusterSettings) -> dict[str, str]:
-    """Returns the values that a node needs, so that it deletes and risks no more than the other."""
+    """Returns the settings that `own` must change, so that it deletes and risks no more data than `other`."""
     return {each.key: each.safest for each in find_differences({0: own, 1: other}) if each.values[0] != each.safest}
 
 

@@ -16,7 +16,10 @@ PREFIX: Final = "errors.deadletterqueue.topic.name.prefix"
 AUTO_CREATE: Final = "errors.deadletterqueue.auto.create.topics.enable"
 HEADER_PREFIX: Final = "__dlq.errors."
 VALUE_MISSING: Final = f"{HEADER_PREFIX}value.missing"
-"""The header that says why a dead letter lacks the value that its group copies. Kafka does not write it."""
+"""The header that explains why a dead letter lacks the original record's value, although its group copies values.
+
+Kafka does not write this header.
+"""
 
 
 def problem_with_topic(name: str, prefix: str, *, may_create: bool, is_enabled: bool | None) -> str | None:

@@ -1,4 +1,4 @@
-"""The limit of open files, which a node and a gateway raise as the JVM does."""
+"""Raises the process's limit of open files for a node or a gateway, as the JVM does."""
 
 from __future__ import annotations
 

@@ -26,7 +26,8 @@ _QUOTES = {'"': '"', "'": "'", "“": "”", "„": "“”", "”": "”", "‘
 
 
 def choose_folders(key: str, written: str, as_latin_1: str | None) -> tuple[str, list[str]]:
-    """Returns the value of one of PATH_KEYS with the directories to use, and notices for the log.
+    """Returns the value to use for a directory setting, choosing between the path as written and as Kafka read it, and
+    notices for the log.
 
     Raises ConfigError for a directory name in quotes, unless such a directory exists.
     """
@@ -56,7 +57,9 @@ def replace_surrogates(text: str) -> str:
 
 
 def keep_path_bytes(key: str, value: str) -> str:
-    """Replaces lone surrogates, except in a path those that stand for the bytes of a name that is not UTF-8."""
+    """Replaces lone surrogates in a setting's value with U+FFFD. In a path, it keeps those that stand for the bytes
+    of a non-UTF-8 file name.
+    """
     is_path = key in PATH_KEYS or _FILE_KEY.fullmatch(key)
     return (_OTHER_THAN_BYTE if is_path else _SURROGATE).sub("\ufffd", value)
 

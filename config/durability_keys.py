@@ -1,4 +1,6 @@
-"""The names of the cluster-wide settings that keep topics as durable as their cluster."""
+"""The names of the cluster-wide settings for the minimum replicas of new topics, and for the topics that may be less
+durable.
+"""
 
 from __future__ import annotations
 

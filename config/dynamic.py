@@ -101,7 +101,7 @@ _GROUP_KEYS_ALONE = {
 }
 _STREAMS_ASSIGNOR = "streams.assignor.name"
 _STREAMS_ASSIGNORS = "group.streams.assignors"
-"""The assignors that a streams group may choose from, the default first."""
+"""The broker key that lists the assignors from which a streams group may choose, the default first."""
 
 
 class ConfigSource(IntEnum):
@@ -159,7 +159,9 @@ class ConfigLayers:
         cluster_default: Mapping[str, str] | None = None,
         broker: Mapping[str, str] | None = None,
     ) -> None:
-        """Ignores each dynamic value that is invalid, or contradicts the others."""
+        """Layers the dynamic settings over the static ones, ignoring each dynamic value that is invalid or
+        contradicts the others.
+        """
         self.static = static
         usable = select_usable(static, cluster_default or {}, broker or {})
         self.cluster_default, self.broker, self.effective, self.ignored = usable
@@ -169,7 +171,11 @@ class ConfigLayers:
                 self._topic_defaults[name] = KEEPING_VALUES[name]
 
     def replaced_topic_key(self, ignored: StoredKey) -> str | None:
-        """Returns the topic key whose default keeps all records in place of an ignored setting, if there is one."""
+        """Returns the topic key whose default is changed to keep all records, because the stored broker setting
+        `ignored` cannot be used.
+
+        Returns None if no default is affected.
+        """
         for name in KEEPING_VALUES:
             synonyms = [each.name for each in TOPIC_SYNONYMS.get(name, ())]
             if ignored.name in synonyms:
@@ -182,8 +188,10 @@ class ConfigLayers:
         return ConfigLayers(self.static, cluster_default, broker)
 
     def topic_values(self, overrides: Mapping[str, str]) -> dict[str, ConfigValue]:
-        """Returns every topic key with its value, for a topic that sets `overrides`. A value that cannot be read is the
-        one that keeps all records, or else the default."""
+        """Returns the effective value of every topic key, for a topic that sets `overrides`.
+
+        An unparsable value is replaced with the one that keeps all records, or else with the default.
+        """
         values = dict(self._topic_defaults)
         for name, text in overrides.items():
             key = TOPIC_KEYS.get(name)
@@ -195,7 +203,10 @@ class ConfigLayers:
         return _parsed_or(key, text, KEEPING_VALUES.get(key.name, self._topic_defaults[key.name]))
 
     def check_topic(self, overrides: Mapping[str, str], old_overrides: Mapping[str, str] | None = None) -> None:
-        """Raises ConfigError (UnknownKeyError) unless a topic may set all of these together, in place of the old."""
+        """Validates a topic's new `overrides` as a whole, as the replacement of `old_overrides`.
+
+        Raises ConfigError or its subclass UnknownKeyError.
+        """
         values = dict(self._topic_defaults)
         for name, text in overrides.items():
             key = TOPIC_KEYS.get(name)
@@ -218,8 +229,11 @@ class ConfigLayers:
         _raise_all(problems_of_change(self.effective, after))
 
     def after(self, settings: Mapping[str, str], stored: Mapping[str, str], *, is_cluster_default: bool) -> NodeConfig:
-        """Returns the configuration that would result from other per-broker or cluster-wide dynamic settings, in place
-        of the `stored` ones. An ignored value that stays the same is still ignored, so that it blocks no change."""
+        """Returns the configuration that results if `settings` replace the `stored` per-broker or cluster-wide dynamic
+        settings.
+
+        An ignored value that stays the same is still ignored, so that it blocks no change.
+        """
         settings = {
             name: text
             for name, text in settings.items()
@@ -247,7 +261,7 @@ class ConfigLayers:
                 raise ConfigError(f"{heartbeat} ({values[heartbeat]}) must be below {session} ({values[session]})")
 
     def group_value(self, name: str, overrides: Mapping[str, str]) -> ConfigValue:
-        """Returns the value of a key without bounds, for a group that sets `overrides`."""
+        """Returns a group's effective value for a key that has no broker-side bounds, given the group's `overrides`."""
         default = self._group_default(name)
         return _parsed_or(GROUP_KEYS[name], overrides[name], default) if name in overrides else default
 
@@ -273,7 +287,7 @@ class ConfigLayers:
         }
 
     def group_list(self, name: str, overrides: Mapping[str, str]) -> Sequence[str]:
-        """Returns the value of a list for a group that sets `overrides`."""
+        """Returns a group's effective value for a list key, given the group's `overrides`."""
         default = self._group_default(name)
         return as_list(_parsed_or(GROUP_KEYS[name], overrides[name], default) if name in overrides else default)
 
@@ -290,7 +304,7 @@ class ConfigLayers:
 
     @cached_property
     def _topic_entries(self) -> dict[str, ConfigEntry]:
-        """The entries of a topic that sets nothing, which is true of most topics and most keys."""
+        """The cached DescribeConfigs entries of a topic without overrides. Most keys of most topics have none."""
         entries: dict[str, ConfigEntry] = {}
         for key in TOPIC_KEYS.values():
             synonyms = TOPIC_SYNONYMS.get(key.name)
@@ -306,7 +320,10 @@ class ConfigLayers:
 
     @cached_property
     def _set_broker_keys(self) -> dict[str, ConfigKey]:
-        """Watchers ask for a few keys at every check."""
+        """The definitions of the broker keys that are set in any layer.
+
+        They are cached, because watchers ask for a few keys at every check.
+        """
         texts = merge_layers(self.static.original, self.cluster_default, self.broker)
         return {name: _broker_key(name) for name in texts}
 

@@ -37,7 +37,10 @@ def first_topics(environ: Mapping[str, str]) -> list[FirstTopic]:
 
 
 def _unquote(text: str) -> str:
-    """Compose keeps the quotes of `- KEY="VALUE"` in the value. The original image's shell script removes them."""
+    """Strips the quotes around a variable's value.
+
+    Compose keeps the quotes of `- KEY="VALUE"`, and the original image's shell script removes them.
+    """
     quoted = re.fullmatch(r"""\s*(?:"([^"]*)"|'([^']*)')\s*""", text)
     return text if quoted is None else quoted[1] or quoted[2] or ""
 

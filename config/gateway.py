@@ -21,10 +21,10 @@ _TRUST_KEY_PREFIXES = ("ssl.truststore.", "ssl.endpoint.identification.algorithm
 class ServiceBinding(NamedTuple):
     name: str
     key: str
-    """The key of its port."""
+    """The configuration key that sets the service's port."""
     host: str
     ports: Sequence[int]
-    """The service gets the first that is free."""
+    """The ports to try, in order. The service gets the first free one."""
     properties: Mapping[str, str]
     """The properties from the service's own file."""
 
@@ -105,7 +105,9 @@ def protocols_of(binding: ServiceBinding) -> Sequence[str]:
 
 
 def listener_for(config: NodeConfig, endpoints: Iterable[Endpoint], protocols: Sequence[str]) -> Endpoint | None:
-    """Returns the listener that a service uses, with a host that the node's own machine reaches."""
+    """Returns the broker listener through which a gateway service connects, with a host that is reachable from the
+    node's own machine.
+    """
     fitting = [
         each
         for each in endpoints

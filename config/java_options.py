@@ -26,7 +26,9 @@ def java_options(environ: Mapping[str, str]) -> dict[str, str]:
 
 
 def client_java_options(environ: Mapping[str, str]) -> dict[str, str]:
-    """Returns the same for a client, which also takes Java's default key store and trust store."""
+    """Returns the keys that KAFKA_OPTS sets for a client: those for a node, plus Java's default key store and trust
+    store.
+    """
     stores = {key: value for key, value in _system_properties(environ).items() if key.startswith("javax.net.ssl.")}
     return java_options(environ) | stores
 

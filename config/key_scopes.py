@@ -1,4 +1,4 @@
-"""Says for each broker key whether a new node of the same cluster gets its value.
+"""Classifies broker keys by whether a new node of the same cluster should get their values.
 
 A key belongs to the cluster unless a table here names it. `tests/unit/config/test_key_scopes.py` fails for a new key
 until someone has decided that.
@@ -18,11 +18,11 @@ from config.restore_keys import RESTORE_KEYS, TAKE_OVER
 
 class Scope(Enum):
     CLUSTER = auto()
-    """`join` copies it from the running nodes, and a restore from the backup."""
+    """A cluster-wide setting, which `join` copies from the running nodes, and a restore from the backup."""
     STORED = auto()
-    """The metadata or the cluster key carries it. A copy in a file would go out of date."""
+    """A setting that the metadata or the cluster key carries. A copy in a node's file would go out of date."""
     SIZE = auto()
-    """It follows the number of nodes, and is computed anew."""
+    """A setting that depends on the number of nodes, and is computed again for a new node."""
     MACHINE = auto()
 
 
@@ -124,7 +124,7 @@ PATH_KEYS: Final = frozenset(
         "sasl.oauthbearer.assertion.template.file",
     }
 )
-"""These belong to the cluster, and name a file or folder that each machine needs."""
+"""The cluster-wide keys that name a file or folder, which must exist on every machine."""
 _PLUGIN_PREFIXES: Final = {
     "remote.log.storage.manager.impl.prefix": tiered_storage.DEFAULT_PREFIX,
     "remote.log.metadata.manager.impl.prefix": tiered_topics.DEFAULT_PREFIX,
@@ -132,7 +132,10 @@ _PLUGIN_PREFIXES: Final = {
 
 
 def find_table_name(name: str, settings: Mapping[str, str | None]) -> str | None:
-    """Returns a key's name without its listener, and with the usual prefix of its plug-in. None if it is unknown."""
+    """Returns a key's canonical name: without a listener prefix, and with its plug-in's default prefix.
+
+    Returns None for an unknown key.
+    """
     names = [name]
     for prefix_key, usual in _PLUGIN_PREFIXES.items():
         if (own := settings.get(prefix_key)) and name.startswith(own):

@@ -92,7 +92,7 @@ def problem_with_ports(endpoints: Iterable[Endpoint]) -> str | None:
 
 
 def parse_protocol_map(key: str, text: str) -> dict[str, str]:
-    """Returns the pairs of a text such as NAME:PROTOCOL. Both come out in upper case."""
+    """Parses a comma-separated list of NAME:PROTOCOL pairs, converting both parts to upper case."""
     protocols: dict[str, str] = {}
     for name, written in parse_map(key, text).items():
         protocol = written.upper()

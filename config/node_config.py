@@ -286,7 +286,10 @@ class NodeConfig(BrokerAttributes):
 
 @cache
 def _parse_shared_defaults() -> Mapping[str, ConfigValue]:
-    """Each dynamic change builds several configurations. They share no list, because lists are mutable."""
+    """Returns the parsed defaults of the broker keys, cached because each dynamic change builds several configurations.
+
+    Lists are left out, because they are mutable.
+    """
     return {key.name: key.default for key in BROKER_KEYS.values() if not key.is_required and key.type is not Type.LIST}
 
 

@@ -55,7 +55,10 @@ class UsesZooKeeperError(ConfigError):
     def __init__(
         self, given: Mapping[str, str], warnings: list[str], load: Callable[[Mapping[str, str]], LoadedConfig]
     ) -> None:
-        """`load` takes the complete settings in place of `given`, and raises ConfigError."""
+        """`load` builds the configuration once ZooKeeper has supplied the complete settings, which replace `given`.
+
+        It raises ConfigError.
+        """
         super().__init__(ONLY_FOR_SERVE)
         self.given = given
         self.warnings = warnings
@@ -134,7 +137,7 @@ class _Settings:
         self.suspect_values: list[str] = []
         """Warnings about values in the file that may be read differently from how they look."""
         self.missing_logins: list[str] = []
-        """Errors, unless the node is alone."""
+        """The errors about missing credentials between nodes, which count only if the cluster has other nodes."""
         self._applied_variables: set[str] = set()
         self._of_file: list[FileProperty] | None = None
         self._defaults: dict[str, str] = {}
@@ -161,7 +164,11 @@ class _Settings:
                 self._set(LOG_LEVEL_KEY, *levels)
 
     def add_sasl_users(self, environ: Mapping[str, str], insecure_ignore: frozenset[str]) -> None:
-        """Needs the final listeners. It is the last step to read variables, so it reports those that none has used."""
+        """Adds the settings that follow from the variables for SASL users.
+
+        Call this once the listeners are final. As the last step to read variables, it also warns about unused security
+        variables.
+        """
         if PROTOCOL_MAP not in insecure_ignore:
             sasl = sasl_settings(environ, self.texts)
             for key, (value, source) in sasl.settings.items():
@@ -209,7 +216,7 @@ class _Settings:
             del self.texts[key]
 
     def add_zookeeper(self, environ: Mapping[str, str], *, has_file: bool) -> bool:
-        """Returns whether the settings name a ZooKeeper. Only then do its variables count."""
+        """Applies the ZooKeeper variables if `zookeeper.connect` is set, and returns whether it is."""
         found = {
             key: each for key, each in zookeeper_settings(environ).items() if self.sources.get(key) != "--override"
         }

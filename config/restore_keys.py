@@ -10,7 +10,13 @@ READ_ONLY: Final = "barnabas.read.only"
 RESTORE_EPOCH: Final = "barnabas.restore.leader.epoch"
 RESTORE_KEYS: Final = frozenset({GENERATION, READ_ONLY, RESTORE_EPOCH})
 TAKE_OVER: Final = "barnabas.backup.take.over"
-"""The operator sets this one."""
+"""The key that an operator sets so that a cluster takes its backup back from a restore.
+
+Unlike RESTORE_KEYS, requests can change it.
+"""
 
 METADATA_OFFSET_GAP: Final = 1_000_000_000
-"""A restore continues the metadata log this far after the original's, because broker epochs are its offsets."""
+"""How far beyond the original's end a restored metadata log continues.
+
+Broker epochs are offsets in that log, and must not repeat.
+"""

@@ -1,4 +1,5 @@
-"""The retention hold: the settings of a node that does not know how long its records were to be kept. Pure.
+"""The retention hold: settings that turn retention off on a node that does not know how long its records should be
+kept. No I/O.
 
 The hold is Kafka's own setting for "forever", in the node's file. So it is in force from the first start, and older
 releases and Apache Kafka obey it. It uses the last of the three synonyms, so any retention that is stored for a topic
@@ -19,7 +20,10 @@ HOLD_SETTINGS: Final[Mapping[str, str]] = {RETENTION_HOURS: FOREVER, HELD: "true
 
 
 def is_held(settings: Mapping[str, str]) -> bool:
-    """Whether the owner still has to choose a retention. `settings` are those in effect on a node."""
+    """Whether the retention hold is in force, so that the operator still has to choose a retention.
+
+    `settings` are those in effect on a node.
+    """
     if settings.get(RETENTION_MS) or settings.get(RETENTION_MINUTES):
         return False
     return settings.get(HELD) == "true" and settings.get(RETENTION_HOURS) == FOREVER
@@ -28,7 +32,11 @@ def is_held(settings: Mapping[str, str]) -> bool:
 def choose_first_retention(
     settings: Mapping[str, str], chosen_ms: int | None, *, are_settings_known: bool
 ) -> Mapping[str, str]:
-    """Returns the additions to the file of a node that gets existing data. A retention in the file is the owner's."""
+    """Returns the retention settings to add to the file of a node that gets existing data.
+
+    That is `chosen_ms` if given, or else the retention hold, unless the original settings are known or the file already
+    sets a retention.
+    """
     if chosen_ms is not None:
         return {RETENTION_MS: str(chosen_ms)}
     if are_settings_known or any(settings.get(key) for key in (RETENTION_MS, RETENTION_MINUTES, RETENTION_HOURS)):

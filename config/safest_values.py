@@ -1,4 +1,4 @@
-"""The broker settings that decide about retention and durability, and which of several values deletes or risks least.
+"""Lists the broker settings that govern retention and durability, and picks the safest of several values for each.
 
 Each leader applies its own node's retention to all replicas, so among nodes that differ, the shortest one wins in the
 end. Pure.
@@ -18,7 +18,7 @@ Choice = Callable[[Sequence[str]], str]
 
 
 def _choose_largest(values: Sequence[str]) -> str:
-    """A negative value means no limit."""
+    """Returns the largest value, where a negative one means no limit."""
     return max(values, key=lambda each: math.inf if int(each) < 0 else int(each))
 
 
@@ -27,7 +27,10 @@ def _choose_smallest(values: Sequence[str]) -> str:
 
 
 def _choose_common_policies(values: Sequence[str]) -> str:
-    """`compact` and `delete` each remove records that the other keeps. An empty list removes none."""
+    """Returns the cleanup policies that all values have in common.
+
+    `compact` and `delete` each remove records that the other keeps, and an empty list removes none.
+    """
     return ",".join(sorted(set.intersection(*(set(each.split(",")) for each in values))))
 
 
@@ -75,12 +78,15 @@ COMPARED_KEYS: Final = tuple(each.name for name in _CHOICES for each in list_syn
 class Difference(NamedTuple):
     key: str
     values: dict[int, str]
-    """The value in effect, by node."""
+    """The key's effective value on each node."""
     safest: str
 
 
 def read_value(name: str, settings: Mapping[str, str | None]) -> str:
-    """Returns the value in effect, in the key's own unit and in one spelling. Raises ConfigError."""
+    """Returns a key's effective value in a canonical form, taking synonyms and the default into account.
+
+    Raises ConfigError.
+    """
     for synonym in list_synonyms(name):
         key = BROKER_KEYS[synonym.name]
         text = settings.get(key.name)
@@ -97,7 +103,10 @@ def read_value(name: str, settings: Mapping[str, str | None]) -> str:
 
 
 def find_differences(nodes: Mapping[int, Mapping[str, str | None]]) -> list[Difference]:
-    """Compares the nodes' settings. A key that a node lacks has its default. Raises ConfigError."""
+    """Returns the retention and durability settings on which the nodes differ.
+
+    A key that a node lacks has its default. Raises ConfigError.
+    """
     differences = []
     for name, choose in _CHOICES.items():
         values = {node: read_value(name, settings) for node, settings in nodes.items()}

@@ -52,11 +52,11 @@ class SaslSettings(NamedTuple):
     """The names of the variables that have an effect."""
     warnings: list[str]
     missing_logins: list[str]
-    """Errors, unless the node is alone and logs in nowhere."""
+    """The errors about missing credentials between nodes, which count only if the cluster has other nodes."""
 
 
 def sasl_settings(environ: Mapping[str, str], given: Mapping[str, str]) -> SaslSettings:
-    """Returns the settings to add to `given`. Raises ConfigError."""
+    """Translates bitnami/kafka's variables for SASL users into settings to add to `given`. Raises ConfigError."""
     translation = _Translation({name: value for name, value in environ.items() if value.strip()}, given)
     if any(name.startswith(BITNAMI_PREFIX) or name in (CLIENT_USERS, *_PASSWORD_VARIABLES) for name in environ):
         translation.run()
@@ -98,7 +98,7 @@ class _Translation:
             self._default(SCRAM_USERS_KEY, format_scram_users(self._scram_users))
 
     def _inter_broker_listener(self, opened: list[str]) -> str:
-        """A node with ZooKeeper chooses the listener later, by the same rule."""
+        """Returns the name of the inter-broker listener. A node with ZooKeeper chooses it later, by the same rule."""
         named = self._texts.get("inter.broker.listener.name") or self._texts.get("security.inter.broker.protocol")
         return (named or next((name for name in ("PLAINTEXT", "INTERNAL", *opened) if name in opened), "")).upper()
 

@@ -1,4 +1,4 @@
-"""The SCRAM users with which a new cluster begins, as a setting.
+"""The setting that lists the SCRAM users with which a new cluster begins.
 
 Unlike `format --add-scram`, a setting also reaches the nodes that format themselves.
 """

@@ -10,31 +10,33 @@ from typing import Final, NamedTuple
 
 CONSOLE: Final = "console"
 CONSOLE_PORTS: Final = (8080, *range(8083, 8100), 0)
-"""8081 and 8082 are skipped, because users expect a schema registry and a REST proxy there."""
+"""The ports that the console tries, in order. 8081 and 8082 are skipped, because users expect a schema registry and
+a REST proxy there.
+"""
 
 
 class ServiceSpec(NamedTuple):
     name: str
-    """The name of its command, also used in its keys in a node's file."""
+    """The name of the service's command, which also appears in its keys in a node's file."""
     title: str
     port: int
     variables: str
-    """Its environment variables begin with this."""
+    """The prefix of the service's environment variables."""
     java_variable: str
-    """Confluent's scripts pass this variable to Java. It may name a JAAS file."""
+    """The variable with Java options that Confluent's scripts use for this service. It may name a JAAS file."""
     client: str
-    """The properties of its own Kafka client begin with this."""
+    """The prefix of the properties for the service's Kafka client."""
 
     @property
     def bootstrap_key(self) -> str:
         return f"{self.client}bootstrap.servers"
 
     def client_properties(self, properties: Mapping[str, str]) -> dict[str, str]:
-        """Returns the properties of its Kafka client, without their prefix."""
+        """Returns the properties of the service's Kafka client, without their prefix."""
         return {key.removeprefix(self.client): text for key, text in properties.items() if key.startswith(self.client)}
 
     def protocol(self, properties: Mapping[str, str]) -> str:
-        """Returns the security protocol of its Kafka client."""
+        """Returns the security protocol of the service's Kafka client."""
         return properties.get(f"{self.client}security.protocol", "").strip().upper() or "PLAINTEXT"
 
 
@@ -44,13 +46,13 @@ REGISTRY: Final = ServiceSpec(
 REST: Final = ServiceSpec("rest", "REST proxy", 8082, "KAFKA_REST_", "KAFKAREST_OPTS", "client.")
 APIS: Final = {api.name: api for api in (REGISTRY, REST)}
 NORMALIZE_KEYS: Final = "normalize.keys"
-"""The REST proxy's own name of a node's gateway.rest.normalize.keys."""
+"""The REST proxy's property that corresponds to a node's `gateway.rest.normalize.keys`."""
 DRY_RUN_HEADER: Final = "barnabas-dry-run"
-"""A node's registry does not create its topic for a request with this header."""
+"""The HTTP header that stops a request from making a node's schema registry create its topic."""
 HEALTH_PATH: Final = "/barnabas/health"
-"""The registry's health check. It writes nothing, and does not keep a node's gateway running."""
+"""The URL path of the schema registry's health check. It writes nothing, and does not keep a node's gateway running."""
 GATEWAY_STARTED: Final = "started"
 GATEWAY_STOPS: Final = "stops"
 HEALTH_CHECK_PASSED: Final = "passed"
 HEALTH_CHECK_FAILED: Final = "failed"
-"""The events that the gateway's process sends to its node."""
+"""The event that the gateway's process sends to its node when a health check fails."""

@@ -42,11 +42,14 @@ class UsableSettings(NamedTuple):
     broker: dict[str, str]
     effective: NodeConfig
     ignored: dict[StoredKey, str]
-    """The reason why each of the others cannot be used."""
+    """The stored settings that cannot be used, each with the reason."""
 
 
 def select_usable(static: NodeConfig, cluster_default: Mapping[str, str], broker: Mapping[str, str]) -> UsableSettings:
-    """Unknown keys count as usable, because a plug-in might read them."""
+    """Splits the stored dynamic settings into usable and ignored ones, and builds the effective configuration.
+
+    Unknown keys count as usable, because a plug-in might read them.
+    """
     kept = {
         **{StoredKey(True, name): text for name, text in cluster_default.items()},
         **{StoredKey(False, name): text for name, text in broker.items()},
@@ -66,7 +69,7 @@ def select_usable(static: NodeConfig, cluster_default: Mapping[str, str], broker
 
 
 def topic_problems(overrides: Mapping[str, str]) -> dict[str, str]:
-    """Returns the reason for each value of a topic that this release cannot read."""
+    """Returns the parse error for each of a topic's settings that this release cannot read."""
     problems = {}
     for name in overrides.keys() & TOPIC_KEYS.keys():
         try:
@@ -88,8 +91,11 @@ def _combine(static: NodeConfig, settings: Mapping[StoredKey, str]) -> tuple[Nod
 
 
 def _culprits(static: NodeConfig, settings: Mapping[StoredKey, str], problems: list[str]) -> list[StoredKey]:
-    """Returns the key whose removal solves the first problem and causes the fewest new ones. If both layers set it
-    to the same effect, both go. The result is empty if the node's file alone has the problem."""
+    """Returns the stored key whose removal solves the first problem and causes the fewest new ones.
+
+    If both the cluster default and the broker's own value must go, it returns both. The result is empty if the node's
+    file alone has the problem.
+    """
     candidates = [[key] for key in settings]
     candidates += [
         [key, twin] for key in settings if key.is_cluster_default and (twin := StoredKey(False, key.name)) in settings

@@ -27,7 +27,7 @@ BACKENDS: Final = {
     "io.aiven.kafka.tieredstorage.storage.azure.AzureBlobStorage": ("az", "storage.azure.container.name"),
     "io.aiven.kafka.tieredstorage.storage.filesystem.FileSystemStorage": ("file", "storage.root"),
 }
-"""The URL scheme of each class, and the key of its bucket."""
+"""Maps each storage class of Aiven's plug-in to its URL scheme and the key that names its bucket."""
 _TOPIC_BASED_METADATA: Final = "org.apache.kafka.server.log.remote.metadata.storage.TopicBasedRemoteLogMetadataManager"
 _KEY_PAIR_FILE: Final = r"encryption\.key\.pairs\..+\.(public|private)\.key\.file"
 
@@ -149,12 +149,15 @@ TUNING_KEYS: Final = (
     "storage.s3.legacy.md5.plugin.enabled",
     "storage.s3.multipart.upload.part.size",
 )
-"""They tune the plug-in's Java code, and have no effect here."""
+"""The keys that only tune the Java code of Aiven's plug-in, and have no effect here."""
 
 
 @cache
 def plugin_keys() -> dict[str, ConfigKey]:
-    """Returns the keys by their names without the prefix. The table is parsed only if a node has such keys."""
+    """Returns the definitions of the keys of Aiven's plug-in, by name without the prefix.
+
+    The table is parsed only if a node has such keys.
+    """
     tuning = "".join(f"{name} | STRING | null |  | LOW | none\n    It tunes Aiven's plug-in.\n" for name in TUNING_KEYS)
     return parse_table(PLUGIN_TABLE + tuning, "read-only")
 
@@ -182,7 +185,7 @@ class PluginSettings:
         return key.default if text is None else key.parse(text)
 
     def key_pairs(self) -> dict[str, tuple[str, str]]:
-        """Returns the files of the public and the private key, by id."""
+        """Returns the paths of each encryption key pair's public and private key, by id."""
         return {
             name: (self[f"{key}.public.key.file"], self[f"{key}.private.key.file"])
             for name in self["encryption.key.pairs"]
@@ -191,7 +194,10 @@ class PluginSettings:
 
 
 def is_requested(config: NodeConfig) -> bool:
-    """Whether the settings ask for tiered storage. The URL does, unless Kafka's switch is explicitly off."""
+    """Whether the settings ask for tiered storage.
+
+    Setting `barnabas.tiered.url` does, unless `remote.log.storage.system.enable` is explicitly false.
+    """
     if SYSTEM_ENABLE in config.original:
         return config.remote_log_storage_system_enable
     return bool(config.barnabas_tiered_url)

@@ -70,8 +70,10 @@ def _metadata_value(config: NodeConfig, name: str) -> int:
 
 
 def plan_metadata_topic(config: NodeConfig, registered_brokers: int) -> MetadataTopicPlan:
-    """Returns the settings with which the topic is created. Like the other internal topics, it follows the offsets
-    topic in a cluster that is too small for its default."""
+    """Returns the settings with which `__remote_log_metadata` is created.
+
+    Like the other internal topics, it follows the offsets topic in a cluster that is too small for its default.
+    """
     factor = _metadata_value(config, _TOPIC_KEY + "replication.factor")
     min_isr = _metadata_value(config, _TOPIC_KEY + "min.isr")
     is_configured = (
@@ -99,7 +101,10 @@ def local_retention(values: Mapping[str, ConfigValue], unit: str) -> int:
 
 
 def is_tiered_and_compacted(values: Mapping[str, ConfigValue]) -> bool:
-    """A topic cannot set both, but it can inherit a log.cleanup.policy that changes later."""
+    """Whether a topic is both tiered and compacted.
+
+    A topic cannot set both, but it can inherit a log.cleanup.policy that changes later.
+    """
     return bool(values[ENABLE]) and "compact" in as_list(values["cleanup.policy"])
 
 
@@ -111,7 +116,7 @@ def copy_lag(values: Mapping[str, ConfigValue], unit: str) -> int:
 
 
 def check_topic(values: Mapping[str, ConfigValue], before: Mapping[str, ConfigValue], config: NodeConfig) -> None:
-    """Raises ConfigError unless a topic may have these values in place of the earlier ones."""
+    """Validates a change of a topic's tiered storage settings from `before` to `values`. Raises ConfigError."""
     was_tiered = before[ENABLE]
     if not values[ENABLE]:
         if was_tiered and not values["remote.log.delete.on.disable"]:

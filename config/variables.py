@@ -145,7 +145,8 @@ def read_environment(environ: Mapping[str, str]) -> EnvironmentSettings:
 
 
 def ignored_security_warnings(environ: Mapping[str, str], applied: Collection[str]) -> list[str]:
-    """Names the variables about security that have no effect, except those that match no key and so have a warning.
+    """Returns warnings about the security-related environment variables that have no effect. Variables that match no
+    key are left out, because they have their own warning.
 
     `applied` has the variables that set keys although their names are no keys.
     """
@@ -169,7 +170,7 @@ def ignored_security_warnings(environ: Mapping[str, str], applied: Collection[st
 
 
 def zookeeper_settings(environ: Mapping[str, str]) -> dict[str, Setting]:
-    """Returns the keys of the variables that only count for a broker with ZooKeeper."""
+    """Returns the settings from the environment variables that apply only to a broker with ZooKeeper."""
     return {
         key_of_variable(name): Setting(environ[name], f"{SOURCE} {name}")
         for name in sorted(environ, key=lambda name: (not name.startswith(BITNAMI_PREFIX), name))
@@ -178,7 +179,9 @@ def zookeeper_settings(environ: Mapping[str, str]) -> dict[str, Setting]:
 
 
 def applied_zookeeper_variables(settings: Mapping[str, Setting]) -> set[str]:
-    """Returns the variables behind `zookeeper_settings` that have an effect. bitnami/kafka's for TLS have none."""
+    """Returns the names of the variables that have an effect, among those from `zookeeper_settings`. bitnami/kafka's
+    TLS variables have none.
+    """
     protocol = settings["zookeeper.protocol"].value.upper() if "zookeeper.protocol" in settings else ""
     unused = ["zookeeper.tls."]
     if "SASL" not in protocol:
@@ -189,7 +192,7 @@ def applied_zookeeper_variables(settings: Mapping[str, Setting]) -> set[str]:
 
 
 def cluster_id(environ: Mapping[str, str]) -> str | None:
-    """Returns the id of the cluster that the node's directories belong to, new or not."""
+    """Returns the cluster id in the CLUSTER_ID variable, or None. It applies to both new and existing directories."""
     return environ.get(CLUSTER_ID, "").strip() or None
 
 
@@ -239,7 +242,11 @@ def properties_in(environ: Mapping[str, str], prefix: str) -> dict[str, str]:
 
 
 def _key_of_sasl_listener(variable: str) -> str | None:
-    """In bitnami/kafka, the listener names SASL_PLAINTEXT and SASL_SSL keep their single underscore."""
+    """Returns the key for a bitnami/kafka variable, in which the listener names SASL_PLAINTEXT and SASL_SSL keep their
+    single underscore.
+
+    Returns None for other variables and unknown keys.
+    """
     key = re.sub(r"^(listener\.name\.sasl)\.(?=(plaintext|ssl)\.)", r"\1_", key_of_variable(variable))
     return key if variable.startswith(BITNAMI_PREFIX) and find_key(key) is not None else None
 

@@ -7,7 +7,9 @@ from collections.abc import Iterable
 MIGRATED_CLUSTER = "barnabas.migrated.cluster"
 MIGRATED_METADATA = "barnabas.migrated.metadata"
 COMPATIBLE_RELEASE = "barnabas.compatible.release"
-"""Keys of nodes created by `barnabas migrate zookeeper`, and of their cluster while it can still be rolled back."""
+"""The key that names the Apache Kafka release to which a cluster from `barnabas migrate zookeeper` can still be
+rolled back.
+"""
 
 MIGRATION = "`barnabas migrate zookeeper` takes over a cluster of Apache Kafka 2.1 to 3.9 (see its --help)"
 
