@@ -22,7 +22,7 @@ class Pattern(NamedTuple):
 
 
 class Entry(NamedTuple):
-    """Allows or denies an operation to a principal."""
+    """An ACL entry, which allows or denies an operation to a principal."""
 
     principal: str
     host: str
@@ -62,7 +62,7 @@ def create_acls(client: Client, pattern: Pattern, entries: Iterable[Entry]) -> N
 
 
 def create_all_acls(client: Client, acls: Mapping[Pattern, Iterable[Entry]]) -> None:
-    """Creates them with one request. Raises RefusedError if the cluster rejects any of them."""
+    """Creates all the ACLs with one request. Raises RefusedError if the cluster rejects any of them."""
     creations = [
         CreateAclsRequest.AclCreation(
             resource_type=pattern.type,
@@ -85,7 +85,7 @@ def create_all_acls(client: Client, acls: Mapping[Pattern, Iterable[Entry]]) -> 
 
 
 def delete_acls(client: Client, pattern: Pattern, entries: Iterable[Entry]) -> None:
-    """Deletes the entries, or all entries of the pattern if none is given."""
+    """Deletes these ACL entries from a resource pattern, or all of its entries if none is given."""
     filters = [_filter(pattern, entry) for entry in entries] or [_filter(pattern, None)]
 
     def attempt() -> None:

@@ -17,13 +17,19 @@ _PROCESS_OVERRIDES: Final[dict[Address, Address]] = {}
 
 
 def override_for_process(advertised: Address, reachable: Address) -> None:
-    """For a node's gateway: the port that a container publishes does not exist inside it."""
+    """Makes all clients of this process connect to `reachable` in place of `advertised`.
+
+    A node's gateway needs this, because the port that a container publishes does not exist inside it.
+    """
     _PROCESS_OVERRIDES[advertised] = reachable
 
 
 @contextmanager
 def overriding_addresses(overrides: Mapping[Address, Address]) -> Iterator[None]:
-    """Within the block, clients of this thread connect to each value in place of its key."""
+    """Makes this thread's clients connect to replacement addresses within the block.
+
+    `overrides` maps advertised to reachable addresses.
+    """
     token = _OVERRIDES.set(overrides)
     try:
         yield

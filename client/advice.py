@@ -45,9 +45,9 @@ def advising_for(
 
 @contextmanager
 def advising_viewer(bootstrap: str | None) -> Iterator[None]:
-    """Makes `command` name this address, or none, whichever address this process uses.
+    """Makes the commands suggested for the current web request use this bootstrap address, or none.
 
-    It is for the reader of a web page, who is on another machine. It affects only the current request.
+    The reader of the page is on another machine, so this process's own connection options do not apply.
     """
     token = _of_viewer.set(_ConnectionOptions(bootstrap))
     try:
@@ -62,7 +62,7 @@ def saved_connection() -> str | None:
 
 
 def start_advice() -> str | None:
-    """Returns how to start a node, if the command connects to the one that a plain `barnabas serve` starts."""
+    """Returns advice on starting a node if the command connects to the default local node, and otherwise None."""
     return "start a node with `barnabas serve` in another terminal" if _given[-1].is_default_node else None
 
 

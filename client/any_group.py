@@ -41,7 +41,10 @@ def find_of_type(client: Client, group: str, group_type: str) -> Group | None:
 
 
 def describe_of_type(client: Client, group: str, group_type: str) -> Group:
-    """Raises RefusedError with GROUP_ID_NOT_FOUND if there is no group of that type."""
+    """Describes a share group or a streams group.
+
+    Raises RefusedError with GROUP_ID_NOT_FOUND if there is no group of that type.
+    """
     return client.retry(lambda: _DESCRIBED[group_type](client, client.coordinator(group), group))
 
 
@@ -59,16 +62,21 @@ def positions_of(client: Client, group: str, group_type: str) -> dict[TopicParti
 
 
 def set_positions(client: Client, group: str, group_type: str, offsets: Mapping[TopicPartition, int]) -> None:
-    """The group must have no members. A missing one is created."""
+    """Sets a group's committed offsets, or a share group's start offsets.
+
+    The group must have no members, and is created if it is missing.
+    """
     (share_groups.alter_start_offsets if group_type == SHARE else commit)(client, group, offsets)
 
 
 def delete_positions(
     client: Client, group: str, group_type: str, partitions: Sequence[TopicPartition]
 ) -> dict[TopicPartition, int]:
-    """Returns an error code for each partition. A share group loses its offsets in the whole topics.
+    """Deletes a group's offsets, and returns an error code for each partition. A share group loses its offsets in all
+    partitions of these topics.
 
-    Raises RefusedError for the group as a whole."""
+    Raises RefusedError for the group as a whole.
+    """
     if group_type != SHARE:
         return delete_offsets(client, group, partitions)
     codes = share_groups.delete_start_offsets(client, group, {each.topic for each in partitions})

@@ -19,12 +19,12 @@ from protocol.schema import Message
 T = TypeVar("T")
 
 CALLS_MAX: Final = 256
-"""Further calls begin when others have ended."""
+"""The most calls that a batch runs at a time. Further calls begin when others have ended."""
 
 
 @dataclass
 class Exchange:
-    """A request, and later its outcome."""
+    """One request to an address, together with its response or error once that is known."""
 
     address: Address
     request: Message
@@ -32,12 +32,15 @@ class Exchange:
     oldest: int
     is_sent: bool = False
     transfer_s: float = 0.0
-    """The part of its duration that does not count as silence."""
+    """The time that the request spent transferring data, which does not count towards its timeout."""
     outcome: Message | Exception | None = None
 
 
 class Call(Generic[T]):
-    """A function on a thread that does not delay the exit of an interrupted command."""
+    """A function call on a daemon thread, which can be paused and resumed.
+
+    It does not delay the exit of an interrupted command.
+    """
 
     def __init__(self, function: Callable[[], T]) -> None:
         self._function = function
@@ -61,11 +64,11 @@ class Call(Generic[T]):
         self._may_run.release()
 
     def wait(self) -> None:
-        """Returns when the function has paused or ended."""
+        """Blocks until the function has paused or ended."""
         self._has_paused.acquire()
 
     def pause(self) -> None:
-        """Runs on the call's own thread."""
+        """Suspends the call until `resume`. Only the call's own thread may use this."""
         self._has_paused.release()
         self._may_run.acquire()
 
@@ -76,7 +79,10 @@ class Call(Generic[T]):
 
 
 def run_in_parallel(functions: Sequence[Callable[[], T]]) -> list[T]:
-    """Runs all at the same time, and raises the first one's error when all have ended."""
+    """Runs the functions concurrently, and returns their results.
+
+    If any fail, it raises the error of the first in the list, once all have ended.
+    """
     if len(functions) == 1:
         return [functions[0]()]
     calls = [Call(each) for each in functions]
@@ -88,7 +94,10 @@ def run_in_parallel(functions: Sequence[Callable[[], T]]) -> list[T]:
 
 
 def run_in_turn(functions: Sequence[Callable[[], T]]) -> Iterator[T]:
-    """Like `Batch.run`, on this thread and one after another."""
+    """Runs the functions one after another on this thread, stopping at the first error.
+
+    The iterator yields their results, and then raises that error.
+    """
     results: list[T] = []
 
     def end_with(error: Exception) -> Iterator[T]:
@@ -115,7 +124,10 @@ class Batch:
         self._running.pause()
 
     def run(self, functions: Sequence[Callable[[], T]], send_all: Callable[[], None]) -> Iterator[T]:
-        """`send_all` ends each round. After an error, no further call begins."""
+        """Runs the functions in rounds, and returns an iterator of their results.
+
+        `send_all` sends the queued requests after each round. After an error, no further call begins.
+        """
         unstarted = deque(functions)
         calls: list[Call[T]] = []
         active: list[Call[T]] = []

@@ -24,7 +24,10 @@ _LISTENER_KEYS: Final = ("advertised.listeners", "listeners")
 
 
 def read_inter_broker_host(settings: Mapping[str, str | None], listed: Address) -> str | None:
-    """`listed` is the broker's address in the metadata. Returns None if the settings leave the host open."""
+    """Returns the host of a broker's inter-broker listener, or None if its settings do not show it.
+
+    `listed` is the broker's address in the metadata.
+    """
     wanted = next(filter(None, map(settings.get, _NAME_KEYS)), "")
     for entry in next(filter(None, map(settings.get, _LISTENER_KEYS)), "").split(","):
         name, _, address = entry.strip().partition("://")
@@ -37,13 +40,17 @@ def read_inter_broker_host(settings: Mapping[str, str | None], listed: Address) 
 
 
 def complete_hosts(listed: Mapping[int, str], reported: Mapping[int, str | None]) -> dict[int, str | None]:
-    """A broker that reports no host gets that of the metadata, unless another one shows that the two differ."""
+    """Returns each broker's inter-broker host, or None if unknown.
+
+    A broker that reports none gets its host from the metadata, unless another broker shows that the two kinds of host
+    differ.
+    """
     are_same = all(host in (None, listed[broker]) for broker, host in reported.items())
     return {broker: host if are_same else reported.get(broker) for broker, host in listed.items()}
 
 
 def ask_hosts(client: Client) -> dict[int, str | None]:
-    """Returns the hosts of all registered brokers."""
+    """Returns the inter-broker host of each registered broker, or None where it is unknown."""
     running = client.retry(client.view).nodes
     listed = {each.id: each.address.host for each in running.values()}
     with suppress(RefusedError, UnsupportedApiError):

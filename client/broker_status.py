@@ -16,7 +16,10 @@ T = TypeVar("T")
 
 
 def ask_status(client: Client, broker: int, key: str, kind: type[T]) -> list[T]:
-    """`broker` may be ANYONE for a key that does not need its id."""
+    """Reads a Barnabas status entry from a broker with DescribeConfigs, and decodes it as `kind`.
+
+    `broker` may be ANYONE for a key that does not need its id.
+    """
     response = client.ask(build_status_request(broker, key), DescribeConfigsResponse, broker)
     return read_status(response, broker, key, kind)
 
@@ -42,7 +45,10 @@ def read_status(response: DescribeConfigsResponse, broker: int, key: str, kind: 
 
 
 def describe_apply_status(client: Client, broker: int) -> ApplyStatus | None:
-    """Returns None if the broker has no cluster file, or is of a kind that reports none."""
+    """Returns the status of a broker's cluster file.
+
+    Returns None if it has no such file, or is Apache Kafka or an older release.
+    """
     try:
         return next(iter(client.retry(lambda: ask_status(client, broker, APPLY_STATUS_KEY, ApplyStatus))), None)
     except (RefusedError, UnsupportedApiError):

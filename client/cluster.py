@@ -37,7 +37,10 @@ def describe_brokers(client: Client, *, include_fenced: bool = False) -> list[Br
 
 
 def check_cluster_permission(client: Client, operation: Operation) -> None:
-    """Raises RefusedError if the cluster reports that the user lacks it. Clusters before Kafka 2.8 do not report it."""
+    """Raises RefusedError if the cluster reports that the user may not perform this cluster operation.
+
+    Clusters before Kafka 2.8 do not report it.
+    """
     request = DescribeClusterRequest(include_cluster_authorized_operations=True)
     with suppress(UnsupportedApiError):
         granted = client.retry(lambda: client.ask(request, DescribeClusterResponse)).cluster_authorized_operations
@@ -91,8 +94,10 @@ def unregister_broker(client: Client, broker: int) -> None:
 
 
 def unregister_controller(client: Client, controller: int) -> None:
-    """Removes a registration. While it exists, no feature level can rise above the levels that this controller
-    supported."""
+    """Removes a controller's registration.
+
+    While it exists, no feature level can rise above the levels that this controller supported.
+    """
     from protocol.messages.unregister_controller import UnregisterControllerRequest, UnregisterControllerResponse
 
     request = UnregisterControllerRequest(controller_id=controller)

@@ -71,7 +71,7 @@ def describe_configs(
 def describe_broker_configs(
     client: Client, brokers: Collection[int], *, keys: Sequence[str] | None = None, synonyms: bool = False
 ) -> dict[int, list[Entry]]:
-    """Asks all brokers at once, each for its own settings."""
+    """Returns the settings of each broker, asking all of them concurrently."""
 
     def describe(broker: int) -> list[Entry]:
         resource = Resource(BROKER, str(broker))

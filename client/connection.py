@@ -48,12 +48,15 @@ A = TypeVar("A")
 ANSWER_BYTES_MAX: Final = 1 << 28
 PIECE_BYTES: Final = 1 << 20
 SESSION_USED: Final = (0.85, 0.95)
-"""The part of a SASL session after which it is renewed. It is random, so that connections do not renew together."""
+"""The range of fractions of a SASL session's lifetime after which it is renewed.
+
+Each connection picks one at random, so that they do not renew together.
+"""
 REAUTHENTICATION_GAP_S: Final = 1.0
-"""A broker refuses to authenticate a connection again sooner than this."""
+"""The minimum time between two re-authentications of a connection. A broker refuses an earlier one."""
 IDLE_S: Final = 1.0
 SMALL_BYTES: Final = 32 << 10
-"""Requests of this total size fit into the sockets' buffers, even while the node reads nothing."""
+"""The total size of requests that fit into the socket buffers even while the node reads nothing."""
 PROGRESS_CHECK_S: Final = 0.25
 
 _CLOSED: Final = "it closed the connection without a response"
@@ -83,8 +86,11 @@ class Connection:
         connected: socket.socket | None = None,
         login_until: float | None = None,
     ) -> None:
-        """`current_security` returns the credentials for a re-authentication, if they can change. A `connected` socket
-        is used instead of the address. With `login_until`, each completed step moves `until`, up to that time."""
+        """Connects to a node, negotiates API versions, and logs in.
+
+        `current_security` returns the credentials for a re-authentication, if they can change. A `connected` socket is
+        used instead of the address. With `login_until`, each completed step extends `until`, up to that time.
+        """
         self._current_security = current_security or (lambda: security)
         self._session_due_s = math.inf
         self._reauthenticated_s = -math.inf
@@ -98,11 +104,11 @@ class Connection:
         self._is_authenticated = False
         """Whether this side has authenticated, or was served without authentication."""
         self.has_fixed_deadlines = True
-        """The owner may clear it after the login."""
+        """Whether deadlines stay fixed even while data is being transferred. The owner may clear it after the login."""
         self.transfer_s = 0.0
-        """How far progress has moved all deadlines so far."""
+        """The total time by which transfer progress has extended this connection's deadlines."""
         self._acked_bytes: int | None = None
-        """While a large request is on its way, the bytes that the node's kernel has acknowledged."""
+        """The bytes that the node's kernel has acknowledged, while a large request is being sent; otherwise None."""
         self.peer_certificate: bytes | None = None
         deadline = Deadline(clock, until, is_fixed=False, latest_s=until if login_until is None else login_until)
         self._socket = connected or open_connection(self.address, lambda: self._left(until))
@@ -183,7 +189,9 @@ class Connection:
         return self._ranges.get(key, (-1, -1))[1]
 
     def throttled_s(self) -> float:
-        """Returns how much longer the node reads no request, because the client has exceeded a quota."""
+        """Returns the seconds for which the node still throttles this connection, because the client has exceeded a
+        quota.
+        """
         return max(self._received_s + self._throttle_s - self._clock(), 0.0) if self._throttle_s else 0.0
 
     def is_ready(self) -> bool:
@@ -333,7 +341,11 @@ class Connection:
         return b"".join(pieces)
 
     def _transfer(self, operation: Callable[[A], T], argument: A, deadline: Deadline) -> T:
-        """Sends or receives. The kernel takes megabytes at once, so only it knows whether a large request advances."""
+        """Runs one socket send or receive.
+
+        The deadline is extended while the peer acknowledges bytes of a large request, which only the kernel can tell,
+        since it buffers megabytes.
+        """
         while self._acked_bytes is not None:
             self._socket.settimeout(min(self._left(deadline.until_s), PROGRESS_CHECK_S))
             try:

@@ -27,7 +27,11 @@ def offline_coordinators(client: Client, topic: str) -> list[str]:
 
 
 def list_completely(client: Client, topic: str, list_all: Callable[[], T]) -> T:
-    """Calls `list_all` while all partitions of the internal topic keep their leaders. Raises UnreachableError."""
+    """Calls `list_all`, and retries until every partition of the internal topic had the same live leader throughout, so
+    that the list is complete.
+
+    Raises UnreachableError.
+    """
 
     def attempt() -> T:
         before = _leaders(client, topic)

@@ -1,4 +1,6 @@
-"""The deadline of a request, which moves while its bytes advance. So only silence counts, and a slow link does not."""
+"""A request deadline that is extended whenever data is transferred, so that it detects a silent peer but tolerates a
+slow link.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +12,10 @@ class Deadline:
     def __init__(
         self, clock: Callable[[], float], until_s: float, *, is_fixed: bool, latest_s: float = math.inf
     ) -> None:
-        """Progress never moves it beyond `latest_s`."""
+        """Starts with the deadline `until_s`.
+
+        Progress never extends it beyond `latest_s`, or at all if it `is_fixed`.
+        """
         self._clock = clock
         self._latest_s = until_s if is_fixed else latest_s
         self._silence_s = until_s - clock()

@@ -16,7 +16,7 @@ class UnreachableError(ClientError):
     """No node responded in time."""
 
     unanswered: object = None
-    """The request that was sent without a response, and so may have had its effect."""
+    """The request that was sent but got no response, if any. It may have taken effect."""
 
 
 class NoNodeError(UnreachableError):
@@ -36,7 +36,7 @@ class NoBrokersError(UnreachableError):
 
 
 class ThrottledError(UnreachableError):
-    """The client has exceeded a quota, and the node reads no request before the call's timeout. Nothing was sent."""
+    """The client has exceeded a quota, and is throttled until after the call's timeout. The request was not sent."""
 
 
 class LoginRefusedError(ClientError):
@@ -117,7 +117,7 @@ def with_remedy(error: ClientError) -> str:
 
 
 def check(code: int, message: str | None = None, operation: str = "", **names: str | None) -> None:
-    """Raises RefusedError with the other arguments, unless the code means success."""
+    """Raises RefusedError, built from the other arguments, if `code` is an error code."""
     if code:
         raise RefusedError(code, message, operation, **names)
 

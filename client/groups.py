@@ -44,7 +44,10 @@ class Listing(NamedTuple):
 
     @property
     def reads_topics(self) -> bool:
-        """Other groups only share work, as those of Kafka Connect and of schema registries do."""
+        """Whether the group consumes topics.
+
+        Other groups only share work, as those of Kafka Connect and of schema registries do.
+        """
         return self.is_of_consumers or self.type in (SHARE, STREAMS)
 
 
@@ -76,11 +79,11 @@ class Topology(NamedTuple):
     inputs: Mapping[str, Sequence[str]]
     """The topics that each subtopology reads."""
     sources: Sequence[str]
-    """The topics that users provide."""
+    """The topology's source topics, which the user has to create."""
     internal: Sequence[str]
     """The repartition and changelog topics, which the coordinator creates."""
     partitions: Mapping[str, int]
-    """The number of partitions of each of these topics that exists."""
+    """The partition count of each of the topology's topics that exists."""
 
     def missing(self, topics: Sequence[str]) -> list[str]:
         return [topic for topic in topics if topic not in self.partitions]
@@ -93,15 +96,18 @@ class Member(NamedTuple):
     host: str
     assignment: list[TopicPartition]
     epoch: int | None = None
-    """The member epoch. It is None in classic groups, as is the target."""
+    """The member epoch, or None in a classic group."""
     target: list[TopicPartition] | None = None
     subscribed: Sequence[str] = ()
-    """The topics that it subscribes to by name, if the coordinator reports them."""
+    """The topics that the member subscribes to by name, if the coordinator reports them."""
     protocol: str = CLASSIC
-    """A group may mix both protocols while its applications migrate."""
+    """The rebalance protocol that this member uses. A group may mix both protocols while its applications migrate."""
     worker: StreamsMember | None = None
     is_assignment_known: bool = True
-    """False if the leader of a classic group has written it in a format of its own."""
+    """Whether the member's assignment could be parsed.
+
+    The leader of a classic group may write it in a custom format.
+    """
 
     @property
     def name(self) -> str:
@@ -109,7 +115,7 @@ class Member(NamedTuple):
 
     @property
     def topics(self) -> set[str]:
-        """The topics in its subscription, its assignment and its target assignment."""
+        """The topics in the member's subscription, assignment and target assignment."""
         return {*self.subscribed, *(each.topic for each in (*self.assignment, *(self.target or ())))}
 
 
@@ -122,7 +128,7 @@ class Group(NamedTuple):
     epoch: int | None = None
     target_epoch: int | None = None
     is_simple: bool = False
-    """Whether it has only offsets and never had members, because its consumers assign partitions manually."""
+    """Whether the group has only offsets and never had members, because its consumers assign partitions manually."""
     type: str = CLASSIC
     other_protocol: str | None = None
     """The protocol type of a classic group that reads no topics, such as `connect`."""
@@ -182,7 +188,7 @@ def describe_group(client: Client, group: str) -> Group:
 
 
 def describe_coordinated(client: Client, group: str) -> Group:
-    """Like `describe_group`, but also returns classic groups of other protocols."""
+    """Describes a consumer group, or a classic group of any other protocol type, such as Kafka Connect's."""
 
     def attempt() -> Group:
         coordinator = client.coordinator(group)
@@ -289,7 +295,9 @@ def committed(client: Client, group: str, *, requires_stable: bool = False) -> d
 def stable_offsets(
     client: Client, group: str, partitions: Collection[TopicPartition]
 ) -> tuple[dict[TopicPartition, Position], set[TopicPartition]]:
-    """Returns the committed offsets of these partitions, and those for which a transaction is committing one."""
+    """Returns a group's committed offsets for these partitions, and the set of partitions whose offset an open
+    transaction is committing.
+    """
     return client.retry(lambda: _fetch_offsets(client, group, partitions, True))
 
 
@@ -376,9 +384,10 @@ def delete_group(client: Client, group: str) -> None:
 
 
 def delete_offsets(client: Client, group: str, partitions: Sequence[TopicPartition]) -> dict[TopicPartition, int]:
-    """Deletes the positions of partitions, and returns an error code for each.
+    """Deletes a group's committed offsets for these partitions, and returns an error code for each.
 
-    Raises RefusedError for the group as a whole."""
+    Raises RefusedError for the group as a whole.
+    """
     from protocol.messages.offset_delete import OffsetDeleteRequest, OffsetDeleteResponse
 
     topics: dict[str, OffsetDeleteRequest.OffsetDeleteRequestTopic] = {}

@@ -16,11 +16,14 @@ from protocol.ids import TopicPartition
 class PartitionLag(NamedTuple):
     partition: TopicPartition
     position: Position | None
-    """None where the group has committed nothing."""
+    """The group's committed position in the partition, or None if it has committed nothing."""
     end: int | None
     """The log end offset; None if unknown."""
     member: Member | None
-    """None in a share group, where no member owns a partition."""
+    """The member that the partition is assigned to.
+
+    None if it is unassigned, and in a share group, where no member owns a partition.
+    """
     start: int | None = None
     """The log start offset, if requested."""
     sharers: Sequence[Member] = ()
@@ -41,13 +44,13 @@ class PartitionLag(NamedTuple):
 
 class TotalLag(NamedTuple):
     records: int
-    """The sum over the partitions whose lag is known."""
+    """The sum of the lag, in records, over the partitions whose lag is known."""
     is_whole: bool
-    """Whether that is the group's lag, and not just a lower bound."""
+    """Whether `records` is the group's whole lag, rather than a lower bound."""
 
 
 def sum_lag(group: Group, partitions: Sequence[PartitionLag]) -> TotalLag:
-    """Adds up the result of `describe_full_lag`.
+    """Returns a group's total lag, given its partitions from `describe_full_lag`.
 
     Without offsets or members, nothing shows which topics a group reads. Its lag is then unknown, not 0: its consumers
     may have crashed before their first commit.
@@ -58,8 +61,11 @@ def sum_lag(group: Group, partitions: Sequence[PartitionLag]) -> TotalLag:
 
 
 def describe_lag(client: Client, group: Group, reader: PartialReader | None = None) -> list[PartitionLag]:
-    """Returns the rows of Kafka's command: the partitions of each member, largest assignment first, then unassigned
-    partitions with a committed offset. With a `reader`, the ends of unavailable partitions are unknown."""
+    """Returns a group's lag in each partition that is assigned or has a committed offset.
+
+    The order is that of Kafka's command: each member's partitions, largest assignment first, and then the unassigned
+    ones. With a `reader`, the ends of unavailable partitions are unknown.
+    """
     positions = positions_of(client, group.id, group.type)
     owners: list[tuple[Member | None, list[TopicPartition]]] = [
         (member, sorted(member.assignment))
@@ -78,8 +84,11 @@ def describe_lag(client: Client, group: Group, reader: PartialReader | None = No
 
 
 def describe_full_lag(client: Client, group: Group, reader: PartialReader | None = None) -> list[PartitionLag]:
-    """Returns the rows of `describe_lag` plus all other partitions of the group's topics, which have records to read
-    although the group has committed nothing there. The offsets of unavailable partitions are unknown."""
+    """Returns a group's lag in every partition of its topics, including those that are unassigned and have no committed
+    offset.
+
+    The offsets of unavailable partitions are unknown.
+    """
     reader = reader or PartialReader(client)
     reach = describe_lag(client, group, reader)
     known = {each.partition for each in reach}

@@ -20,18 +20,21 @@ from protocol.records.fetched import NO_EPOCH
 class LeaderEpochs:
     def __init__(self) -> None:
         self._leaders: dict[TopicPartition, tuple[Uuid, int]] = {}
-        """The topic id and the newest leader epoch in the metadata."""
+        """Each partition's topic id and newest leader epoch, from the metadata."""
         self._positions: dict[TopicPartition, int] = {}
-        """The epoch of the last record before each position."""
+        """The leader epoch of the last record before each partition's position."""
         self._validated: dict[TopicPartition, int] = {}
-        """The epoch of the leader that has confirmed each position."""
+        """For each partition, the epoch of the leader that last confirmed the position."""
 
     def of_leader(self, partition: TopicPartition) -> int:
         known = self._leaders.get(partition)
         return NO_EPOCH if known is None else known[1]
 
     def update_leader(self, partition: TopicPartition, topic_id: Uuid, epoch: int) -> bool:
-        """Returns False for metadata that is older than an earlier response. A new topic's epochs begin again."""
+        """Records a partition's leader epoch from the metadata.
+
+        Returns False if that metadata is older than an earlier response. A recreated topic's epochs begin again.
+        """
         known_id, known_epoch = self._leaders.get(partition, (topic_id, NO_EPOCH))
         if known_id != topic_id:
             self.seek(partition, NO_EPOCH)
@@ -41,12 +44,12 @@ class LeaderEpochs:
         return True
 
     def seek(self, partition: TopicPartition, epoch: int) -> None:
-        """Notes a position that no leader has confirmed."""
+        """Records the leader epoch of a partition's new position, which no leader has confirmed yet."""
         self._positions[partition] = epoch
         self._validated.pop(partition, None)
 
     def advance(self, partition: TopicPartition, epoch: int) -> None:
-        """Notes a position that the current leader has served."""
+        """Records the leader epoch of a position that the current leader has served, and so confirmed."""
         self._positions[partition], self._validated[partition] = epoch, self.of_leader(partition)
 
     def needs_validation(self, partition: TopicPartition) -> bool:

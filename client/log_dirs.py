@@ -17,12 +17,12 @@ class Directory(NamedTuple):
     error: int
     """The error code of a directory that is offline, or 0."""
     total_bytes: int | None
-    """The capacity of its disk; None if not reported."""
+    """The capacity of the directory's disk; None if not reported."""
     usable_bytes: int | None
     sizes: dict[TopicPartition, int]
-    """The replicas in it with their sizes."""
+    """The size in bytes of each replica in the directory."""
     future_sizes: Mapping[TopicPartition, int] = {}
-    """The replicas that are being copied into it from another directory of the broker, with the bytes so far."""
+    """The replicas that are being moved here from another directory of the broker, with the bytes copied so far."""
     is_cordoned: bool = False
 
     @property
@@ -98,7 +98,10 @@ def move_to_directories(
 
 
 def read_directories(broker: int, response: DescribeLogDirsResponse) -> list[Directory]:
-    """Raises RefusedError if the response has an error."""
+    """Converts a broker's DescribeLogDirs response into its directories.
+
+    Raises RefusedError if the response has an error.
+    """
     check(response.error_code, operation="describe")
     return [
         Directory(

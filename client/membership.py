@@ -21,15 +21,17 @@ from protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
 R = TypeVar("R", JoinGroupResponse, SyncGroupResponse, HeartbeatResponse)
 
 LOOKUPS_BEFORE_TOPIC: Final = 8
-"""If the coordinator is missing this often, the cluster may have too few brokers to create the offsets topic."""
+"""The number of failed coordinator lookups after which the cluster is suspected of having too few brokers to create
+the offsets topic.
+"""
 
 
 class JoinOptions(NamedTuple):
-    """The fields with which a member joins."""
+    """The settings with which a member joins a classic group."""
 
     group: str
     instance_id: str | None
-    """None for a member that is not static."""
+    """The member's `group.instance.id`, or None if it is not a static member."""
     protocol_type: str
     protocol: str
     metadata: bytes
@@ -39,7 +41,9 @@ class JoinOptions(NamedTuple):
 
 class Membership:
     def __init__(self, options: JoinOptions, client: Client, patient: Client) -> None:
-        """`patient` sends JoinGroup and SyncGroup, so its request timeout must outlast a rebalance."""
+        """`patient` is the client that sends JoinGroup and SyncGroup, so its request timeout must outlast a
+        rebalance.
+        """
         self._options = options
         self._failed_lookups = 0
         self._client = client
@@ -49,7 +53,7 @@ class Membership:
         self.protocol = options.protocol
         """The protocol that the group chose for this generation."""
         self.member_id = ""
-        """It is empty while the coordinator does not know this member."""
+        """The member id, which is empty while the coordinator does not know this member."""
 
     def others(self) -> list[bytes]:
         """Returns the metadata of the members with another instance id. It is empty during a rebalance."""
@@ -71,9 +75,11 @@ class Membership:
         return [each.member_metadata for each in found.members if each.group_instance_id != own_id]
 
     def join(self, protocols: Mapping[str, bytes] | None = None) -> dict[str, bytes]:
-        """Returns the metadata of all members by their ids, if this member has to assign. Else it returns nothing.
+        """Sends JoinGroup. Returns the metadata of all members by id if this member has to assign, and otherwise an
+        empty dict.
 
-        `protocols` replace the protocol and metadata of the options."""
+        `protocols` replace the protocol and metadata of the options.
+        """
         options = self._options
         make = JoinGroupRequest.JoinGroupRequestProtocol
         offered = protocols or {options.protocol: options.metadata}
@@ -96,7 +102,7 @@ class Membership:
         return {} if joined.skip_assignment else {each.member_id: each.metadata for each in joined.members}
 
     def sync(self, assignments: Mapping[str, bytes]) -> bytes:
-        """Returns the assignment of this member."""
+        """Sends SyncGroup, with the `assignments` that this member has computed, if any. Returns its own assignment."""
         options = self._options
         make = SyncGroupRequest.SyncGroupRequestAssignment
         request = SyncGroupRequest(
@@ -121,7 +127,7 @@ class Membership:
         self._ask(self._client, request, HeartbeatResponse)
 
     def leave(self, client: Client) -> None:
-        """Another thread may call it with its own client. It does nothing if the member has already left."""
+        """Leaves the group, unless the member has already left. Another thread may call this with its own client."""
         options = self._options
         member = LeaveGroupRequest.MemberIdentity(member_id=self.member_id, group_instance_id=options.instance_id)
         request = LeaveGroupRequest(group_id=options.group, members=[member])

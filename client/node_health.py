@@ -16,7 +16,7 @@ from protocol.extensions.node_health import HEALTH_STATUS_KEY, HealthReport, Hea
 class UnreachableListener(NamedTuple):
     listener: ListenerHealth
     witnesses: list[int]
-    """The nodes that cannot connect to it."""
+    """The nodes that cannot connect to the listener."""
 
     def __str__(self) -> str:
         nodes = "nodes" if len(self.witnesses) > 1 else "node"
@@ -24,7 +24,11 @@ class UnreachableListener(NamedTuple):
 
 
 def ask_health(client: Client, broker: int) -> HealthStatus | None:
-    """Returns None for Apache Kafka and older releases. They may also refuse a user who can describe the cluster."""
+    """Returns a broker's health status.
+
+    Returns None for Apache Kafka and older releases, which may also refuse the request of a user who can describe the
+    cluster.
+    """
     try:
         return next(iter(ask_status(client, broker, HEALTH_STATUS_KEY, HealthStatus)), None)
     except (RefusedError, UnsupportedApiError):
@@ -32,7 +36,10 @@ def ask_health(client: Client, broker: int) -> HealthStatus | None:
 
 
 def find_unreachable(reports: Mapping[int, HealthReport], after_ms: int) -> list[UnreachableListener]:
-    """Each result has the evidence of a node that has reached the listener before, if there is one."""
+    """Returns the listeners that some node has been unable to reach for `after_ms`.
+
+    Where possible, the details come from a node that has reached the listener before.
+    """
     failures: dict[tuple[int, str], dict[int, ListenerHealth]] = {}
     for witness, report in reports.items():
         for each in report.listeners:

@@ -31,7 +31,7 @@ Offsets: TypeAlias = dict[TopicPartition, int]
 
 class Offset(NamedTuple):
     offset: int
-    """UNKNOWN if no record is as late as the requested time."""
+    """The offset that was found, or UNKNOWN if no record is as late as the requested time."""
     timestamp: int
 
 
@@ -77,7 +77,9 @@ def list_offsets(
 
 
 def offsets_at(client: Client, partitions: Collection[TopicPartition], place: int, *, isolation: int = 0) -> Offsets:
-    """Like `list_offsets`, with one timestamp for all. Raises ClientError if a partition has no leader."""
+    """Returns each partition's offset at `place`: a time in milliseconds, or a special timestamp such as LATEST.
+    Raises ClientError if a partition has no leader.
+    """
     found = list_offsets(client, dict.fromkeys(partitions, place), isolation=isolation)
     for partition in partitions:
         if partition not in found:

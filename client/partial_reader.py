@@ -26,14 +26,17 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 BROKER_TIMEOUT_S: Final = 5.0
-"""A broker that takes longer for one request counts as unavailable."""
+"""How long a broker may take for one request before it counts as unavailable."""
 ELECTION_S: Final = 2.0
-"""How long a partition or a coordinator is asked again, because its leader may be changing."""
+"""How long an unavailable partition or coordinator is retried, because its leader may be changing."""
 PAUSE_S: Final = 0.2
 
 
 class PartialReader:
-    """Tells the client's `warn` what is missing, once for each cause."""
+    """Reads offsets and groups from the brokers that respond, and leaves out the rest.
+
+    It reports each cause of missing data once, through the client's `warn`.
+    """
 
     def __init__(self, client: Client) -> None:
         self._client = client
@@ -43,7 +46,7 @@ class PartialReader:
         self._has_waited = False
 
     def offsets(self, wanted: Mapping[TopicPartition, int]) -> dict[TopicPartition, Offset]:
-        """Like `list_offsets`."""
+        """Returns the offsets at the given timestamps, omitting the partitions whose leader does not report one."""
         found: dict[TopicPartition, Offset] = {}
 
         def attempt() -> list[str]:
@@ -61,11 +64,11 @@ class PartialReader:
         return found
 
     def groups(self, types: Collection[str] = ()) -> list[Listing]:
-        """Like `list_all_groups`."""
+        """Returns the groups of the coordinators that respond, sorted by id."""
         found: dict[str, Listing] = {}
 
         def list_at(broker: int) -> str | None:
-            """Returns the broker's name if it is loading its groups."""
+            """Adds one broker's groups to `found`. Returns the broker's name if it is still loading them."""
             try:
                 found.update((each.id, each) for each in list_groups_at(self._client, broker, types=types))
             except RefusedError as error:
@@ -96,7 +99,11 @@ class PartialReader:
         return {each.group: each for of_broker in found for each in of_broker}
 
     def _repeat(self, attempt: Callable[[], list[str]]) -> list[str]:
-        """`attempt` returns what is still missing."""
+        """Repeats `attempt`, which returns what is still missing, until nothing is or an election has had time to
+        finish.
+
+        Returns what stays missing.
+        """
         until_s = time.monotonic() + ELECTION_S
         while (missing := attempt()) and not self._has_waited:
             self._has_waited = time.monotonic() > until_s

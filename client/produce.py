@@ -18,7 +18,7 @@ _INT = 0xFFFFFFFF
 
 
 def write_record(client: Client, partition: TopicPartition, record: Record) -> int:
-    """Returns the record's offset once all in-sync replicas have it. Raises ClientError."""
+    """Writes one record, and returns its offset once all in-sync replicas have it. Raises ClientError."""
     leader = leaders(client, [partition.topic], "write").get(partition)
     if leader is None:
         raise UnreachableError(f"The partition {partition} does not exist, or has no leader")
@@ -35,12 +35,15 @@ def write_record(client: Client, partition: TopicPartition, record: Record) -> i
 
 
 def partition_for_key(key: bytes, partitions: int) -> int:
-    """Returns the partition that Java's producers choose. Counterpart: `BuiltInPartitioner.partitionForKey`."""
+    """Returns the partition that Java's producers choose for a key.
+
+    Counterpart: `BuiltInPartitioner.partitionForKey`.
+    """
     return (murmur2(key) & 0x7FFFFFFF) % partitions
 
 
 def murmur2(data: bytes) -> int:
-    """Returns the hash, as an unsigned number of 32 bits."""
+    """Returns Kafka's murmur2 hash of the data, as an unsigned 32-bit number."""
     value = _SEED ^ len(data)
     whole = len(data) & ~3
     for at in range(0, whole, 4):

@@ -27,20 +27,28 @@ from protocol.records.record import Header, increment_sequence
 
 BATCH_BYTES: Final = 256 << 10
 AT_ONCE_BYTES: Final = 8 << 10
-"""A request of this size fits into an empty socket buffer."""
+"""The most record bytes that `begin` sends without blocking.
+
+A request of this size fits into an empty socket buffer.
+"""
 AT_ONCE_S: Final = 0.05
 RECORD_OVERHEAD_BYTES: Final = 16
 LEADERS_S: Final = 5.0
 """How long a topic's partitions and leaders are cached, unless a broker contradicts them."""
 TOPICS_MAX: Final = 100
 SEQUENCES_MAX: Final = 10_000
-"""With more partitions than this the producer starts again under a new id."""
+"""The most partitions whose sequence numbers are tracked.
+
+Beyond that, the producer starts again with a new producer id.
+"""
 _FORGOTTEN: Final = (
     ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
     ErrorCode.UNKNOWN_PRODUCER_ID,
     ErrorCode.INVALID_PRODUCER_EPOCH,
 )
-"""The broker did not store the batch, because it lost this producer's history: the topic may be a new one."""
+"""The errors which mean that the broker rejected the batch because it has lost this producer's state, for example in
+a recreated topic.
+"""
 _UNDECIDED: Final = (
     ErrorCode.REQUEST_TIMED_OUT,
     ErrorCode.NOT_ENOUGH_REPLICAS,
@@ -55,7 +63,7 @@ class NewRecord(NamedTuple):
     key: bytes | None
     value: bytes | None
     partition: int | None = None
-    """None leaves it to the key, as Java's producers do."""
+    """The partition to write to. With None, the key decides, as in Java's producers."""
     headers: Sequence[Header] = ()
     timestamp: int | None = None
 
@@ -81,9 +89,9 @@ class NoSuchPartitionError(ClientError):
 class _Batch:
     def __init__(self, indexes: list[int]) -> None:
         self.indexes = indexes
-        """The indexes of its records in the caller's list."""
+        """The indexes of the batch's records in the caller's list."""
         self.data: bytes | None = None
-        """Set by the first attempt, and sent unchanged by all others."""
+        """The encoded batch, which the first attempt builds and all retries send unchanged."""
         self.producer_id = -1
 
 
@@ -127,9 +135,11 @@ class Producer:
         self._leaders: dict[str, tuple[float, dict[int, int | None]]] = {}
 
     def write(self, client: Client, topic: str, records: Sequence[NewRecord]) -> list[Outcome]:
-        """Returns the outcome of each record. Records of one partition keep their order.
+        """Writes records to a topic, and returns each record's metadata or error. Records of one partition keep their
+        order.
 
-        A record that fails with UnreachableError may be in the log. Raises ClientError if the topic cannot be used."""
+        A record that fails with UnreachableError may be in the log. Raises ClientError if the topic cannot be used.
+        """
         named = max((each.partition for each in records if each.partition is not None), default=0)
         if named >= len(self._leaders_of(client, topic)):
             self._leaders.pop(topic, None)  # The topic may have grown.
@@ -138,8 +148,11 @@ class Producer:
         return self._complete(client, call)
 
     def begin(self, client: Client, topic: str, records: Sequence[NewRecord]) -> PendingWrite | None:
-        """The fast path of `write`, for an event loop. It sends a few records for one leader if that cannot block, and
-        otherwise returns None. Call `receive` once the connection is readable, or else `resume`."""
+        """Starts a write without blocking, for callers on an event loop.
+
+        Returns None unless the records are few, and all go to one leader with a ready connection; use `write` then.
+        Otherwise call `receive` once the connection is readable, or else `resume`.
+        """
         since, known = self._leaders.get(topic, (0.0, {}))
         is_known = self._identity is not None and 0 <= self._clock() - since < LEADERS_S
         if not is_known or sum(each.size for each in records) > AT_ONCE_BYTES:
@@ -162,7 +175,10 @@ class Producer:
         return PendingWrite(call, connection, sent)
 
     def receive(self, client: Client, pending: PendingWrite, timeout_s: float = AT_ONCE_S) -> list[Outcome] | None:
-        """Returns the outcomes, or None if the caller must `resume`."""
+        """Reads the response to a write from `begin`.
+
+        Returns each record's outcome, or None if the caller must finish the write with `resume`.
+        """
         call = pending.call
         call.is_in_flight = False
         try:
@@ -178,7 +194,10 @@ class Producer:
         return None if call.waiting else self._complete(client, call)
 
     def resume(self, client: Client, pending: PendingWrite) -> list[Outcome]:
-        """Blocks until the write has ended as `write` does. A batch that was sent keeps its sequence number."""
+        """Finishes a write from `begin`, blocking and retrying as `write` does.
+
+        A batch that was already sent keeps its sequence number.
+        """
 
         def attempt() -> None:
             if pending.call.is_in_flight:

@@ -15,11 +15,14 @@ DEFAULT: Final = 1
 ANY: Final = 2
 
 Entity: TypeAlias = "Mapping[str, str | None]"
-"""Names by type: user, client-id or ip. None stands for the default."""
+"""The entity that a quota applies to, as a name for each of its types: user, client-id or ip.
+
+None stands for the default.
+"""
 
 
 class AnyName:
-    """Stands for every name of a type."""
+    """A wildcard in a quota filter, which matches every name of an entity type."""
 
 
 ANYONE: Final = AnyName()
@@ -28,7 +31,10 @@ ANYONE: Final = AnyName()
 def describe_quotas(
     client: Client, wanted: Mapping[str, str | AnyName | None], *, is_strict: bool = True
 ) -> list[tuple[dict[str, str | None], dict[str, float]]]:
-    """Returns the quotas of the entities that have these types and, if strict, no others."""
+    """Returns each entity that matches `wanted`, with its quotas.
+
+    With `is_strict`, entities that have further types are left out.
+    """
     components = [
         DescribeClientQuotasRequest.ComponentData(
             entity_type=kind,

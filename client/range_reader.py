@@ -29,24 +29,30 @@ class Missing(Enum):
 
 
 class RangePart(NamedTuple):
-    """The next offsets of one range. Its first and last batch may have records outside of them."""
+    """The next piece of an offset range, as one fetch returned it.
+
+    Its first and last batch may have records outside `offsets`.
+    """
 
     offsets: range
     fetched: Fetched
     missing: Missing | None = None
     log_start: int = 0
-    """Only if the offsets were deleted."""
+    """The log start offset, which is set only if the offsets were deleted."""
 
     @property
     def partition(self) -> TopicPartition:
         return self.fetched.partition
 
     def batches(self) -> Iterator[RecordBatch]:
-        """Raises DecodeError at a damaged batch; see `damage_error`."""
+        """Yields the fetched batches that begin before the end of `offsets`.
+
+        Raises DecodeError at a damaged batch; see `damage_error`.
+        """
         return (each for each in batches_of(self.fetched) if each.base_offset < self.offsets.stop)
 
     def records(self) -> Iterator[Record]:
-        """Raises ClientError at a damaged batch."""
+        """Yields the records within `offsets`. Raises ClientError at a damaged batch."""
         try:
             yield from (each for batch in self.batches() for each in batch.records() if each.offset in self.offsets)
         except DecodeError as error:
@@ -59,7 +65,10 @@ def damage_error(fetched: Fetched, error: DecodeError) -> ClientError:
 
 class RangeReader:
     def __init__(self, client: Client, config: FetchConfig, timeout_s: float) -> None:
-        """Reading fails with the cause after `timeout_s` without progress. The client's warnings say why it waits."""
+        """`timeout_s` is how long reading may make no progress before it fails with the cause.
+
+        The client's warnings say why it waits.
+        """
         self._client = client
         self._isolation = int(config.is_committed)
         self._timeout_s = timeout_s
@@ -100,7 +109,7 @@ class RangeReader:
             yield part
 
     def drop(self, partition: TopicPartition) -> None:
-        """Ends a range early."""
+        """Stops reading a partition before the end of its range."""
         self._remaining.pop(partition, None)
         self._reader.drop(partition)
 

@@ -36,9 +36,9 @@ RESPONSE_TIMEOUT_S: Final = 30.0
 PAUSE_S: Final = 0.2
 """The retry backoff."""
 MISSING_S: Final = 5.0
-"""A topic that is unknown for this long does not exist. A new one may briefly be unknown to some brokers."""
+"""How long a topic must stay unknown before it counts as missing. A new one may briefly be unknown to some brokers."""
 WAITING_S: Final = 2.0
-"""A broker that withholds existing records for this long is reported."""
+"""How long a broker may return none of its available records before the wait is reported."""
 FOLLOWER_S: Final = 300.0
 """How long a follower is read from before the leader is asked again, because the follower may have fallen behind."""
 
@@ -55,7 +55,10 @@ class FetchConfig(NamedTuple):
     creates_topics: bool = False
     """Whether the cluster may auto-create a missing topic."""
     idle_wait_ms: int = 0
-    """The wait of a fetch doubles up to this while no records come. A broker still responds at the first record."""
+    """The limit up to which a fetch's maximum wait doubles while no records arrive.
+
+    A broker still responds at the first record.
+    """
     prefetches: bool = True
     """Whether the next fetch is sent before the caller has seen the last. A caller that seeks would waste it."""
 
@@ -75,7 +78,7 @@ class _BrokerConnection:
         self.wait_ms = 0
         """The maximum wait of the last request, or 0 if it has brought records."""
         self.withholding_since_s: float | None = None
-        """Since when its responses have had no records, although a partition has some to read."""
+        """The time since which the broker has returned no records although a partition has some, or None."""
 
 
 class Reader:
@@ -104,7 +107,7 @@ class Reader:
         self._epochs = LeaderEpochs()
         self._connections: dict[int, _BrokerConnection] = {}
         self._missing: dict[str, float] = {}
-        """Since when each topic has been unknown."""
+        """The time since which each missing topic has been unknown."""
         self._looks_next = 0.0
         self.discarded_bytes = 0
         """The size of the records that have arrived after their partition was dropped or moved."""
@@ -318,12 +321,15 @@ class Reader:
                 raise UnsupportedApiError(f"broker {broker}: {error}") from error
 
     def _is_in_the_way(self, link: _BrokerConnection, positions: Mapping[TopicPartition, int]) -> bool:
-        """Returns whether a long fetch is in flight that lacks some of these positions. A fetch cannot be cancelled."""
+        """Whether a long-waiting fetch is in flight that lacks some of these positions.
+
+        A fetch cannot be cancelled, so its connection has to be closed.
+        """
         is_long = link.sent is not None and link.wait_ms > self._config.max_wait_ms
         return is_long and not positions.items() <= link.asked.items()
 
     def _connect(self, brokers: list[int]) -> None:
-        """Logs in to all at the same time."""
+        """Connects and logs in to these brokers in parallel."""
 
         def connect(broker: int) -> UnreachableError | None:
             if broker not in nodes:

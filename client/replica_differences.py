@@ -1,4 +1,4 @@
-"""Requests about replicas with different records. Apache Kafka has no counterpart."""
+"""Sends the requests that list, read and resolve replicas with different records. Apache Kafka has no counterpart."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class ReportedDifferences(NamedTuple):
     silent: list[int]
     """The brokers that are down or unreachable. They may know further differences."""
     older: list[int]
-    """The responding brokers that compare no replicas."""
+    """The brokers that respond but do not compare replicas, such as older releases."""
 
 
 def describe_differences(client: Client) -> ReportedDifferences:
@@ -83,7 +83,7 @@ def _fetch(client: Client, broker: int, name: TopicPartition, offset: int) -> by
 
 
 def call_recopy(client: Client, broker: int, call: RecopyLog) -> RecopyReply:
-    """The client's id must be PRIVATE_CLIENT_ID."""
+    """Sends a broker a `RecopyLog` request, and returns its reply. The client's id must be PRIVATE_CLIENT_ID."""
 
     def attempt() -> BarnabasBackupResponse:
         response = client.ask(BarnabasBackupRequest(call=to_msgpack(call)), BarnabasBackupResponse, broker)

@@ -19,8 +19,10 @@ def with_series_access(settings: Settings) -> Settings:
 
 
 def ask_series(client: Client, broker: Address, call: ReadSeries) -> SeriesReply | None:
-    """Needs the settings of `with_series_access`. Returns None for Apache Kafka and releases up to 0.6. Raises
-    ClientError, and retries nothing."""
+    """Reads time series from a broker, without retries. Returns None for Apache Kafka and releases up to 0.6.
+
+    The client needs the settings of `with_series_access`. Raises ClientError.
+    """
     try:
         response = client.ask_at(broker, BarnabasBackupRequest(call=to_msgpack(call)), BarnabasBackupResponse)
         check(response.error_code)

@@ -15,7 +15,7 @@ from credentials.errors import CredentialsError
 from credentials.outgoing import OPEN, PLAINTEXT, Outgoing
 
 REGISTRY_URL: Final = "schema.registry.url"
-"""The same properties may name a Schema Registry, under this key."""
+"""The key under which a client's properties may name a Schema Registry."""
 
 
 class Settings(NamedTuple):
@@ -29,7 +29,10 @@ class Settings(NamedTuple):
     setup_timeout_s: float = 10.0
     """The longest timeout of one connection attempt."""
     first_setup_timeout_s: float = math.inf
-    """A shorter timeout for each step of an address's first attempt. As in Java, it doubles after each failure."""
+    """The timeout for each step of the first connection attempt to an address.
+
+    As in Java, it doubles after each failure.
+    """
     keeps_trying: bool = False
     """Whether the caller retries by itself, so that the first connection attempt may be short."""
     backoff_s: float = 0.1
@@ -37,7 +40,9 @@ class Settings(NamedTuple):
     security: Outgoing = OPEN
     """The TLS trust and the credentials."""
     has_fixed_deadlines: bool = False
-    """Whether the timeouts also end a transfer whose bytes advance, because the user has limited the whole call."""
+    """Whether timeouts also apply to a transfer that is making progress, because the user has set a limit for the
+    whole call.
+    """
 
 
 _TIMES: Final = {
@@ -53,7 +58,10 @@ _SECURED: Final = (
     *("sasl.jaas.config", "sasl.mechanism", "ssl.keystore.key", "ssl.keystore.location"),
     *("ssl.truststore.certificates", "ssl.truststore.location"),
 )
-"""Setting one of these implies SASL or TLS. Other keys may be present without that intent, with their defaults."""
+"""The keys that imply SASL or TLS when they are set.
+
+Other security keys may be present without that intent, with their defaults.
+"""
 
 
 def settings_of(properties: Mapping[str, str], defaults: Settings = Settings()) -> Settings:  # noqa: B008

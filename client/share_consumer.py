@@ -30,13 +30,16 @@ R = TypeVar("R", ShareFetchResponse, ShareAcknowledgeResponse)
 
 FETCH_BYTES: Final = 8 << 20
 PAUSE_S: Final = 0.1
-"""After a failure, and between the heartbeats of a member that still lacks one of its topics."""
+"""The pause after a failure, and between the heartbeats of a member that still lacks one of its topics."""
 QUIET_S: Final = 5.0
-"""A retriable error is reported once it has lasted this long. A cluster's first group waits for internal topics."""
+"""How long a retriable error must last before it is reported.
+
+A cluster's first group has to wait for internal topics.
+"""
 _RECORD_LIMIT: Final = 1
 _OPEN: Final = 0
 _CLOSE: Final = -1
-"""The epochs with which a member or a session begins and ends."""
+"""The epoch with which a member leaves its group, or closes a share session."""
 _BEGIN_AGAIN: Final = (
     *(ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.UNKNOWN_TOPIC_ID),
     *(ErrorCode.SHARE_SESSION_NOT_FOUND, ErrorCode.INVALID_SHARE_SESSION_EPOCH, ErrorCode.SHARE_SESSION_LIMIT_REACHED),
@@ -53,11 +56,11 @@ class Acknowledgement(IntEnum):
 
 
 class AcquiredRecords(NamedTuple):
-    """Offsets that are locked for this member."""
+    """The records of one partition that a share fetch has acquired for this member."""
 
     partition: TopicPartition
     data: Buffer
-    """Whole batches. They may have records outside the `runs`, which belong to others."""
+    """The fetched batches. They may have records outside the `runs`, which this member has not acquired."""
     runs: list[ShareFetchResponse.AcquiredRecords]
 
 
@@ -97,7 +100,10 @@ class ShareConsumer:
         """Whether the last poll has asked for every assigned partition without an error."""
 
     def poll(self, timeout_s: float, records_max: int) -> list[AcquiredRecords]:
-        """Returns the records of the first leader that has any. Raises ClientError for non-retriable errors."""
+        """Acquires up to `records_max` records, from the first leader that has any.
+
+        Raises ClientError for non-retriable errors.
+        """
         self.is_reading = False
         try:
             if self._clock() >= self._beat_s:
@@ -133,7 +139,7 @@ class ShareConsumer:
             self._on_error(f"Records of {partition} are not acknowledged, and may be delivered again: {error}")
 
     def close(self) -> None:
-        """Releases the records that are not acknowledged, and leaves the group. Timeouts do both after a failure."""
+        """Releases the unacknowledged records, and leaves the group. If that fails, the broker's timeouts do both."""
         for broker, session in list(self._sessions.items()):
             session.epoch = _CLOSE
             with suppress(ClientError):

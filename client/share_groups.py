@@ -1,6 +1,6 @@
-"""Share groups (KIP-932): their members, and their start offsets, which have their own APIs.
+"""Describes share groups (KIP-932), and reads, sets and deletes their start offsets.
 
-All records before a start offset are done. Some behind it may be done too, so the coordinator reports the lag itself.
+All records before a start offset are done. Some after it may be done too, so the coordinator reports the lag itself.
 """
 
 from __future__ import annotations
@@ -25,7 +25,9 @@ from protocol.messages.share_group_describe import ShareGroupDescribeRequest, Sh
 
 @contextmanager
 def where_served() -> Iterator[None]:
-    """Names the cause where a cluster lacks the APIs of share groups, or has them turned off."""
+    """Turns errors about unsupported APIs into one that says that the cluster lacks share groups, or has them turned
+    off.
+    """
     try:
         yield
     except (UnsupportedApiError, RefusedError) as error:
@@ -38,7 +40,10 @@ def where_served() -> Iterator[None]:
 
 
 def describe_once(client: Client, coordinator: Node, group: str) -> Group:
-    """Makes one attempt. Raises RefusedError with GROUP_ID_NOT_FOUND for a group of another type."""
+    """Describes a share group, without retries.
+
+    Raises RefusedError with GROUP_ID_NOT_FOUND for a group of another type.
+    """
     request = ShareGroupDescribeRequest(group_ids=[group])
     (found,) = client.ask_at(coordinator.address, request, ShareGroupDescribeResponse).groups
     check(found.error_code, found.error_message, "describe", group=group)
@@ -64,7 +69,9 @@ def describe_once(client: Client, coordinator: Node, group: str) -> Group:
 
 
 def start_offsets(client: Client, group: str) -> dict[TopicPartition, Position | None]:
-    """Returns the position in each partition that the group knows. It is None until the leader has stored one."""
+    """Returns a share group's start offset in each partition that it knows, or None where the leader has not stored
+    one yet.
+    """
 
     def attempt() -> dict[TopicPartition, Position | None]:
         address = client.coordinator(group).address
@@ -125,9 +132,11 @@ def alter_start_offsets(client: Client, group: str, offsets: Mapping[TopicPartit
 
 
 def delete_start_offsets(client: Client, group: str, topics: Collection[str]) -> dict[str, int]:
-    """Deletes the start offsets in whole topics, and returns an error code for each.
+    """Deletes a share group's start offsets in all partitions of these topics, and returns an error code for each
+    topic.
 
-    Raises RefusedError for the group as a whole."""
+    Raises RefusedError for the group as a whole.
+    """
     make = DeleteShareGroupOffsetsRequest.DeleteShareGroupOffsetsRequestTopic
     request = DeleteShareGroupOffsetsRequest(group_id=group, topics=[make(topic_name=each) for each in sorted(topics)])
 

@@ -14,7 +14,10 @@ from protocol.messages.streams_group_describe import StreamsGroupDescribeRequest
 
 
 def describe_once(client: Client, coordinator: Node, group: str) -> Group:
-    """Makes one attempt. Raises RefusedError with GROUP_ID_NOT_FOUND for a group of another type."""
+    """Describes a streams group, without retries.
+
+    Raises RefusedError with GROUP_ID_NOT_FOUND for a group of another type.
+    """
     request = StreamsGroupDescribeRequest(group_ids=[group])
     (found,) = client.ask_at(coordinator.address, request, StreamsGroupDescribeResponse).groups
     check(found.error_code, found.error_message, "describe", group=group)
@@ -65,7 +68,9 @@ def _tasks(found: StreamsGroupDescribeResponse.Assignment) -> Tasks:
 def _partitions(
     tasks: Iterable[Task], inputs: Mapping[str, Sequence[str]], counts: Mapping[str, int]
 ) -> list[TopicPartition]:
-    """A task reads its partition of every input topic that has that partition."""
+    """Returns the partitions that these tasks read: for each task, its partition number in every input topic that
+    has it.
+    """
     return [
         TopicPartition(topic, task.partition)
         for task in tasks

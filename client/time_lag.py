@@ -21,7 +21,10 @@ T = TypeVar("T")
 
 
 def ask_time_lags(client: Client, broker: int, group: str | None = None) -> list[GroupLag]:
-    """Returns all groups of a broker, or one with its partitions. Nothing is retried."""
+    """Returns the time lag of all groups that a broker coordinates, or of one group with its partitions.
+
+    Nothing is retried.
+    """
     return ask_lag_report(client, broker, group).value
 
 
@@ -53,7 +56,10 @@ def _ask(client: Client, broker: int, tag: Tag, query: LagQuery, kind: type[list
 
 
 def describe_time_lag(client: Client, group: Group) -> GroupLag | None:
-    """Returns None if it is unknown, so that a display can still show the offsets."""
+    """Returns a group's lag in time.
+
+    Returns None instead of failing if it is unknown, so that a display can still show the offsets.
+    """
     try:
         return next(iter(ask_time_lags(client, group.coordinator.id, group.id)), None)
     except ClientError as error:

@@ -16,13 +16,19 @@ T = TypeVar("T")
 class Report(Generic[T]):
     value: T
     unknown_rows: list[Any]
-    """The rows of a list that do not have its type, for example because their kind is new."""
+    """The rows of a list report that this release cannot decode, for example because their kind is new."""
     unknown_fields: dict[str, Any]
-    """By their paths, such as `.report.disks.queue_length`. Empty values and zeros are left out."""
+    """The fields that this release does not know, by path, such as `.report.disks.queue_length`.
+
+    Empty values and zeros are left out.
+    """
 
 
 def read_report(data: Any, kind: type[T]) -> Report[T]:
-    """`data` is decoded JSON or MessagePack. Raises msgspec.ValidationError, but not for a single row of a list."""
+    """Converts decoded JSON or MessagePack to `kind`, and keeps the unknown fields and rows.
+
+    Raises msgspec.ValidationError, but not for a single row of a list.
+    """
     if get_origin(kind) is not list or not isinstance(data, list):
         value = msgspec.convert(data, kind, str_keys=True)
         return Report(value, [], dict(_find_unknown_fields(data, value, "")))
@@ -39,7 +45,7 @@ def read_report(data: Any, kind: type[T]) -> Report[T]:
 
 
 def _find_unknown_fields(data: Any, value: object, path: str) -> Iterator[tuple[str, Any]]:
-    """Compares the received `data` with the `value` that was made of it."""
+    """Yields the path and value of each field in the received `data` that its decoded `value` lacks."""
     if isinstance(value, msgspec.Struct) and isinstance(data, dict):
         for name, each in data.items():
             if name in value.__struct_fields__:

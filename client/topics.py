@@ -66,7 +66,10 @@ class NewTopic(NamedTuple):
 
 
 class _Sender:
-    """Sends the attempts of one change. One without a response may have made it, so that the next is refused."""
+    """Sends the attempts of one topic change, and remembers whether a response was lost.
+
+    A lost attempt may have made the change, so that the retry is refused.
+    """
 
     def __init__(self, client: Client) -> None:
         self.client = client
@@ -98,9 +101,10 @@ def all_topics(client: Client) -> list[Topic]:
 
 
 def find_hidden_topics(client: Client, names: Collection[str]) -> list[str]:
-    """Returns those of the topics that the user may not describe.
+    """Returns the topics among `names` that the user may not describe.
 
-    Any broker checks that for ListOffsets. A denied Metadata request would look like an application that fails."""
+    Any broker checks that for ListOffsets. A denied Metadata request would look like an application that fails.
+    """
     if not names:
         return []
     first = [ListOffsetsRequest.ListOffsetsPartition(timestamp=-1)]
@@ -122,7 +126,7 @@ def everything(client: Client) -> tuple[ClusterMetadata, list[Topic]]:
 
 
 def describe_topics(client: Client, names: Sequence[str], page_partitions: int = PAGE_PARTITIONS) -> list[Topic]:
-    """Raises RefusedError for a topic that does not exist."""
+    """Returns the named topics with their partitions. Raises RefusedError for a topic that does not exist."""
     if not names:
         return []
 
@@ -232,7 +236,10 @@ def partitions_to_write(client: Client, topic: str) -> tuple[int, bool]:
 
 
 def create_topic(client: Client, topic: NewTopic, *, validate_only: bool = False) -> tuple[int, int]:
-    """Returns the topic's numbers of partitions and of replicas; -1 where the user may not see its settings."""
+    """Creates a topic, and returns its partition count and replication factor.
+
+    Both are -1 if the user may not see its settings.
+    """
     sender = _Sender(client)
 
     def attempt() -> tuple[int, int]:
@@ -265,7 +272,9 @@ def create_topics(
 
 
 def _batches(topics: Sequence[NewTopic]) -> Iterator[list[NewTopic]]:
-    """A controller refuses a request that needs more than 10,000 metadata records."""
+    """Splits the topics into requests of limited size, because a controller refuses one that needs more than 10,000
+    metadata records.
+    """
     batch: list[NewTopic] = []
     records = 0
     for topic in topics:
@@ -409,8 +418,11 @@ def delete_topic_with_id(client: Client, topic_id: Uuid) -> None:
 
 
 def create_replicated_topic(client: Client, topic: NewTopic) -> int | None:
-    """Creates a topic with its replicas, or one on each broker of a smaller cluster. Returns their number, or None if
-    the topic exists. A broker that is down counts, because the topic would keep too few replicas for good."""
+    """Creates a topic with its replication factor, capped at the number of brokers. Returns the factor used, or None if
+    the topic exists.
+
+    Brokers that are down count too, because the topic would otherwise keep too few replicas permanently.
+    """
     from client.cluster import describe_brokers  # Its messages are slow to import, and most commands need none.
 
     counts = [len(client.view().nodes)]

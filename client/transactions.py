@@ -56,7 +56,7 @@ class OpenTransaction(NamedTuple):
     producer_epoch: int
     coordinator_epoch: int
     last_ms: int
-    """The time of its last record there."""
+    """The time of the producer's last record in this partition."""
 
 
 def list_transactions(client: Client, states: Collection[str] = (), longer_than_ms: int = -1) -> list[Listing]:
@@ -85,7 +85,10 @@ def list_transactions_at(
 
 
 def find_transactions(client: Client, is_enough: Callable[[list[Listing]], bool]) -> list[Listing]:
-    """Like `list_transactions`, but needs all coordinators unless the running ones have what the caller looks for."""
+    """Lists the transactional ids of the running coordinators.
+
+    Unless `is_enough` accepts that list, it requires a complete one from all coordinators.
+    """
     found = list_transactions(client)
     if is_enough(found):
         return found
@@ -93,13 +96,19 @@ def find_transactions(client: Client, is_enough: Callable[[list[Listing]], bool]
 
 
 def transactional_ids(client: Client, producers: Set[int]) -> dict[int, str]:
-    """Returns the transactional ids by producer id. No coordinator knows the producers that are missing."""
+    """Returns the transactional ids by producer id.
+
+    Any of `producers` that is missing from the result is unknown to all coordinators.
+    """
     listed = find_transactions(client, lambda found: producers <= {each.producer_id for each in found})
     return {each.producer_id: each.id for each in listed}
 
 
 def describe_transaction(client: Client, transactional_id: str) -> Transaction:
-    """Raises RefusedError with TRANSACTIONAL_ID_NOT_FOUND if there is none."""
+    """Returns the state of a transactional id.
+
+    Raises RefusedError with TRANSACTIONAL_ID_NOT_FOUND if the id is unknown.
+    """
     from protocol.messages.describe_transactions import DescribeTransactionsRequest, DescribeTransactionsResponse
 
     request = DescribeTransactionsRequest(transactional_ids=[transactional_id])

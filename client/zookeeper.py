@@ -18,7 +18,9 @@ from client.addresses import Address, parse_addresses
 from client.errors import ClientError
 
 ROSTER: Final = "/barnabas/cluster"
-"""Nodes that find one another in ZooKeeper have their addresses here (zookeeper/discovery/roster.py)."""
+"""The ZooKeeper path under which nodes that discover each other there store their addresses
+(zookeeper/discovery/roster.py).
+"""
 BROKERS: Final = "/brokers/ids"
 PATIENCE_S: Final = 30.0
 PAUSE_S: Final = 0.25
@@ -36,7 +38,10 @@ class Brokers(NamedTuple):
 
 
 def brokers_in(address: str, patience_s: float = PATIENCE_S, at_least: int = 1) -> Brokers:
-    """Waits for brokers. `address` is HOST:PORT,HOST:PORT/CHROOT. Raises ClientError."""
+    """Returns the brokers that are registered in a ZooKeeper, waiting until there are `at_least` that many.
+
+    `address` is HOST:PORT,HOST:PORT/CHROOT. Raises ClientError.
+    """
     until = time.monotonic() + patience_s
     while True:
         try:
@@ -77,5 +82,7 @@ def _read(client: KazooClient, path: str) -> dict[str, Any]:
 
 
 def _address(broker: dict[str, Any]) -> Address:
-    """Host and port are those of a plaintext listener, if the broker has one."""
+    """Returns the address in a broker's ZooKeeper registration: its plaintext listener if it has one, and otherwise
+    its first endpoint.
+    """
     return Address(broker["host"], broker["port"]) if broker.get("host") else parse_addresses(broker["endpoints"][0])[0]

@@ -1,1 +1,5 @@
-"""Whether nodes can stop: the pure rules, the check that collects their inputs, and its source for the commands."""
+"""Checks whether nodes can stop without making a partition or the controller quorum unavailable.
+
+Start reading at `stop_check.py`, which collects the cluster's state for the rules in `rules.py`. `admin_source.py`
+fetches that state for the commands.
+"""

@@ -1,4 +1,4 @@
-"""Runs the check of `client/availability/stop_check.py` on any cluster, through Kafka's admin API."""
+"""Checks whether nodes can stop on any cluster, by running `stop_check.py` through Kafka's admin API."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ T = TypeVar("T")
 
 MIN_ISR: Final = "min.insync.replicas"
 QUORUM_TIMEOUT_S: Final = 10.0
-"""Long enough for an election."""
+"""The timeout for describing the controller quorum, which is long enough for an election."""
 OBSERVATION_MAX_S: Final = 30.0
 BROKER_TIMEOUT_S: Final = 5.0
 
@@ -42,17 +42,26 @@ def needed_in_sync(client: Client, topics: Collection[str]) -> dict[str, int]:
 
 
 def observe_liveness(client: Client, expected: Collection[int] = ()) -> Liveness | None:
-    """See `stop_check.observe_liveness`. Raises QuorumUnreachableError."""
+    """Returns the nodes that are running now, or None for a cluster with ZooKeeper.
+
+    Takes one to five seconds. Raises QuorumUnreachableError.
+    """
     return _run(stop_check.observe_liveness(_AdminSource(client), expected))
 
 
 def observe_for_stop(client: Client, nodes: Set[int]) -> ClusterState:
-    """Raises QuorumUnreachableError, or another ClientError, such as for a missing ACL."""
+    """Collects the cluster's state, for a check of whether `nodes` can stop.
+
+    Raises QuorumUnreachableError, or another ClientError such as for a missing ACL.
+    """
     return _run(stop_check.collect(_AdminSource(client), nodes, is_in_same_service))
 
 
 def _run(work: Coroutine[object, None, T]) -> T:
-    """The methods of `_AdminSource` block and never suspend, so the coroutine needs no event loop."""
+    """Runs a coroutine to its end without an event loop.
+
+    This works because the methods of `_AdminSource` block and never suspend.
+    """
     try:
         work.send(None)
     except StopIteration as end:

@@ -1,4 +1,4 @@
-"""Finds the nodes that run, but could not stand in for one that stops. It is pure."""
+"""Finds the nodes that are running, but too impaired to take over from a node that stops. No I/O."""
 
 from __future__ import annotations
 
@@ -9,16 +9,24 @@ from client.node_health import find_unreachable
 from protocol.extensions.node_health import HealthReport, ListenerRole, without_listeners_lost_by_all
 
 SUSPECT_AFTER_MS: Final = 4000
-"""Less than the controller waits for, because postponing a stop costs little."""
+"""How long a disk or listener must have been failing for its node to count as faulty.
+
+This is less than the controller waits for, because postponing a stop costs little.
+"""
 
 
 def find_faulty_brokers(reports: Mapping[int, HealthReport]) -> dict[int, str]:
-    """Returns the reason for each."""
+    """Returns the brokers that have a hanging disk or an unreachable client or replication listener, each with the
+    reason.
+    """
     return _find_faulty(reports, (ListenerRole.REPLICATION, ListenerRole.CLIENTS))
 
 
 def find_faulty_voters(reports: Mapping[int, HealthReport]) -> dict[int, str]:
-    """A voter behind a closed port follows the leader, but cannot take part in the next election."""
+    """Returns the voters that have a hanging disk or an unreachable controller listener, each with the reason.
+
+    A voter behind a closed port follows the leader, but cannot take part in the next election.
+    """
     return _find_faulty(reports, (ListenerRole.CONTROLLER,))
 
 

@@ -20,9 +20,12 @@ from protocol.extensions.voter_conditions import is_certificate_expired, is_meta
 from protocol.messages.describe_quorum import DescribeQuorumResponse
 
 FETCH_WAIT_MS: Final = 500
-"""The quorum's leader holds a fetch this long, and may record it at the end, even if its sender has died."""
+"""How long the quorum's leader may hold a fetch.
+
+It may record the fetch only at the end, even if its sender has died.
+"""
 PATIENCE_MS: Final = 4000
-"""A node that sends no fetch for this long counts as down."""
+"""How long a node may send no metadata fetch before it counts as down."""
 POLL_S: Final = 0.2
 
 QUORUM: Final = "quorum"
@@ -30,27 +33,33 @@ OFFLINE: Final = "offline"
 UNDER_MIN_ISR: Final = "under-min-isr"
 SINGLE_REPLICA: Final = "single-replica"
 UNKNOWN: Final = "unknown"
-"""The kind of an obstacle that stands for missing information."""
+"""The kind of obstacle that is reported when information is missing."""
 
 ALLOW_SINGLE_REPLICA: Final = "allow-single-replica"
 ALLOW_MIN_ISR_EQUALS_REPLICAS: Final = "allow-min-isr-equals-replicas"
 
 
 class Allowances(NamedTuple):
-    """The downtime that is accepted, because no waiting can avoid it."""
+    """The kinds of unavailability that the operator accepts while nodes stop, because waiting cannot avoid them."""
 
     single_replica: bool = False
     min_isr_equals_replicas: bool = False
-    """Such a partition rejects writes with acks=all while any replica is stopped, but can still be read."""
+    """Whether to accept partitions whose min.insync.replicas equals their replica count.
+
+    They reject writes with acks=all while any replica is stopped, but can still be read.
+    """
 
 
 class PartitionState(NamedTuple):
     topic: str
     partition: int
     replicas: Sequence[int]
-    """During a reassignment, both the old and the new ones."""
+    """The partition's replicas. During a reassignment, this includes both the old and the new ones."""
     isr: Sequence[int]
-    """Empty if the partition has no leader. Eligible leader replicas are not included: they acknowledge nothing."""
+    """The in-sync replicas; empty if the partition has no leader.
+
+    Eligible leader replicas are not included, because they acknowledge nothing.
+    """
     min_isr: int
     adding: Sequence[int] = ()
     removing: Sequence[int] = ()
@@ -59,7 +68,7 @@ class PartitionState(NamedTuple):
 
 
 class Liveness(NamedTuple):
-    """The nodes that follow the metadata log. Brokers do so too, as observers."""
+    """Which nodes are running, judging by their fetches of the metadata log. Brokers fetch it too, as observers."""
 
     voters: frozenset[int]
     current_voters: frozenset[int]
@@ -67,7 +76,10 @@ class Liveness(NamedTuple):
     observers: frozenset[int]
     running: frozenset[int]
     is_verified: bool = True
-    """False if the quorum reports no fetch times, so that all nodes are merely assumed to run."""
+    """Whether `running` is based on evidence.
+
+    If the quorum reports no fetch times, all nodes are merely assumed to run.
+    """
     disk_full: frozenset[int] = frozenset()
     """The running voters whose metadata log is on a full disk. They vote for as long as their reserve lasts."""
     certificate_expired: frozenset[int] = frozenset()
@@ -95,7 +107,7 @@ class Obstacle(NamedTuple):
     topic: str | None = None
     partition: int | None = None
     option: str | None = None
-    """The option that accepts it, if there is one."""
+    """The command-line option that accepts this obstacle, if there is one."""
 
 
 class LivenessMonitor:
@@ -110,7 +122,10 @@ class LivenessMonitor:
         self._since_ms = 0
 
     def observe(self, quorum: DescribeQuorumResponse.PartitionData, expected: Collection[int] = ()) -> Liveness | None:
-        """Returns None if another response is needed to decide about a voter or one of the `expected` nodes."""
+        """Processes one DescribeQuorum response, and returns which nodes are running.
+
+        Returns None if another response is needed to decide about a voter or one of the `expected` nodes.
+        """
         voters = frozenset(each.replica_id for each in quorum.current_voters)
         observers = frozenset(each.replica_id for each in quorum.observers)
         leader = next((each for each in quorum.current_voters if each.replica_id == quorum.leader_id), None)

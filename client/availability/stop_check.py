@@ -32,7 +32,9 @@ from protocol.ids import TopicPartition
 from protocol.messages.describe_quorum import DescribeQuorumResponse
 
 IsCompanion = Callable[[int, int, Collection[str]], bool]
-"""Whether a node stops together with another one on its host, which has these log directories."""
+"""A function `(node, other, paths)` that says whether `other`, with the log directories `paths`, stops together with
+`node` on the same host.
+"""
 
 
 class RegisteredBroker(NamedTuple):
@@ -42,7 +44,10 @@ class RegisteredBroker(NamedTuple):
 
 class QuorumSource(Protocol):
     async def describe_quorum(self) -> DescribeQuorumResponse.PartitionData | None:
-        """Returns None for a cluster with ZooKeeper. Raises the source's own error once its time is up."""
+        """Returns the state of the controller quorum, or None for a cluster with ZooKeeper.
+
+        Raises the source's own error after its timeout.
+        """
         ...
 
     async def pause(self) -> None: ...
@@ -67,13 +72,13 @@ class ClusterSource(QuorumSource, Protocol):
 
 class ClusterState(NamedTuple):
     stopping: frozenset[int]
-    """The named nodes, and the ones that stop with them."""
+    """The nodes that are to stop: those named, and those that run in the same service."""
     liveness: Liveness | None
     brokers: Mapping[int, RegisteredBroker]
     directories: Mapping[int, Sequence[Directory]]
     partitions: Sequence[PartitionState]
     health: Mapping[int, HealthReport] = {}
-    """The reports of the brokers that keep running."""
+    """The health reports of the brokers that keep running."""
 
     def known_nodes(self) -> set[int]:
         known = set(self.brokers).union(*(each.replicas for each in self.partitions))
@@ -94,7 +99,9 @@ class ClusterState(NamedTuple):
         return found
 
     def hidden_topics(self) -> set[str]:
-        """Metadata responses leave out the topics that a user may not describe."""
+        """Returns the topics that have replicas on disk but are missing from the metadata, because the user may not
+        describe them.
+        """
         stored = {name.topic for own in self.directories.values() for each in own for name in each.sizes}
         return stored - {each.topic for each in self.partitions}
 
@@ -167,13 +174,19 @@ def _may_share_host(node: int, other: int, brokers: Mapping[int, RegisteredBroke
 
 
 def _may_be_companion(node: int, silent: int, own: Sequence[Directory], is_companion: IsCompanion) -> bool:
-    """A broker that does not respond may be restarting, and may still vote. Its directories are unknown, so those of
-    the running node decide. If the source has left them out too, the ids alone do."""
+    """Whether the unresponsive broker `silent` may stop together with `node`.
+
+    It may be restarting, and may still vote. Its directories are unknown, so those of `node` decide, or only the ids if
+    those are unknown too.
+    """
     return is_companion(silent, node, [each.path for each in own] or [folder_of(".", node)])
 
 
 def _why_unwritable(name: TopicPartition, directories: Sequence[Directory]) -> str | None:
-    """An offline directory lists no replicas, and a full one may have had no space to create one."""
+    """Returns why a broker cannot write to its replica of a partition, or None if it can.
+
+    An offline directory lists no replicas, and a full one may have had no space to create one.
+    """
     holding = [each for each in directories if name in each.sizes and not each.error]
     if any(not each.is_full for each in holding):
         return None

@@ -31,24 +31,24 @@ from protocol.records.record import Record
 T = TypeVar("T")
 
 FETCH_BYTES: Final = 256 << 10
-"""Per broker and fetch. A larger batch still arrives whole."""
+"""The size limit of one fetch from one broker. A larger batch still arrives whole."""
 FETCH_WAIT_MS: Final = 250
 IDLE_FETCH_WAIT_MS: Final = 8000
 QUIET_S: Final = 0.05
-"""A poll that has records returns once no more have arrived for this long."""
+"""How long a poll that already has records waits for more before it returns."""
 TOPICS_S: Final = 5.0
 """The interval between checks for new topics and partitions."""
 IDLE_S: Final = 30.0
-"""A consumer that has not been used for this long checks its topics only at this interval."""
+"""The time without use after which a consumer counts as idle. It then checks its topics only at this interval."""
 PENDING_S: Final = 0.2
 """The interval between requests for offsets that an open transaction is committing."""
 PAUSE_S: Final = 1.0
 """The backoff after a failure, and between checks for a missing topic."""
 SILENCE_S: Final = 10.0
-"""After this long without a response from any leader, an empty poll fails with the cause."""
+"""How long all leaders may be unresponsive before an empty poll fails with the cause."""
 REBALANCE_MS: Final = 60_000
 JOIN_S: Final = 305.0
-"""A join waits for the slowest member, and Java's may take five minutes."""
+"""The timeout for joining a group. A join waits for the slowest member, and a Java consumer may take five minutes."""
 JOINS_MAX: Final = 20
 _PLACES: Final = {"earliest": EARLIEST, "latest": LATEST, "none": None}
 _FENCED: Final = (ErrorCode.REBALANCE_IN_PROGRESS, ErrorCode.ILLEGAL_GENERATION, ErrorCode.UNKNOWN_MEMBER_ID)
@@ -58,18 +58,21 @@ class ConsumerSettings(NamedTuple):
     group: str
     auto_offset_reset: str = "latest"
     auto_commit_s: float | None = 5.0
-    """None turns automatic commits off."""
+    """The interval of automatic offset commits; None turns them off."""
     reads_committed: bool = False
     session_timeout_ms: int = 45_000
     heartbeat_s: float = 3.0
 
 
 class IllegalStateError(ClientError):
-    """The call does not fit the consumer's subscription or assignment."""
+    """A consumer method was called that its current subscription or assignment does not allow."""
 
 
 class Consumer:
-    """Its calls raise ClientError, except `maintain` and `close`."""
+    """A Kafka consumer that uses the classic group protocol.
+
+    All methods except `maintain` and `close` may raise ClientError.
+    """
 
     def __init__(
         self,
@@ -93,7 +96,7 @@ class Consumer:
         self._must_join = False
         self._assigned: list[TopicPartition] = []
         self._committed: dict[TopicPartition, int] = {}
-        """The positions at the last commit of all of them."""
+        """The positions as of the last commit of all partitions."""
         self._due = {"pause": 0.0, "heartbeat": 0.0, "commit": 0.0, "positions": math.inf}
         self._used_s = clock()
         self._topics_checked_s = -math.inf
@@ -103,7 +106,7 @@ class Consumer:
         """The reason why the last `maintain` failed."""
 
     def adopt(self, of_client: Settings) -> None:
-        """Notes a request of the consumer's user, whose credentials apply from now on. Thread-safe."""
+        """Switches to the credentials of the user's latest request, and marks the consumer as in use. Thread-safe."""
         self._used_s = self._clock()
         self._client.adopt(of_client)
         self._patient.adopt(of_client)
@@ -143,7 +146,9 @@ class Consumer:
                 membership.leave(self._client)
 
     def seek(self, offsets: Mapping[TopicPartition, int], times: Mapping[TopicPartition, int]) -> None:
-        """Moves positions to offsets, and to times in milliseconds, EARLIEST or LATEST."""
+        """Moves the positions of assigned partitions, either to `offsets` or to `times`: timestamps in milliseconds,
+        EARLIEST or LATEST.
+        """
         for partition in sorted({*offsets, *times} - {*self._assigned}):
             raise self.last_error or IllegalStateError(f"No current assignment for partition {partition}")
         found = self._list_offsets(times)
@@ -184,8 +189,10 @@ class Consumer:
                 return result
 
     def waiting_for(self) -> tuple[list[Connection], float]:
-        """After an empty poll, the next is due when one of these connections is readable, after these seconds, or when
-        `state` has changed."""
+        """Returns the connections and the timeout in seconds to wait for after an empty poll.
+
+        Poll again when one is readable, the time has passed, or `state` has changed.
+        """
         return self._reader.waiting_for()
 
     @property
@@ -199,7 +206,7 @@ class Consumer:
     def commit(
         self, offsets: Mapping[TopicPartition, int] | None = None, metadata: Mapping[TopicPartition, str] | None = None
     ) -> None:
-        """Commits these offsets, or else the positions."""
+        """Commits the given offsets, or by default the current positions."""
         positions = self._positions()
         member = self._membership.member_id, self._membership.generation
         try:
@@ -215,11 +222,14 @@ class Consumer:
             self._committed = positions
 
     def committed(self) -> dict[TopicPartition, Position]:
-        """Returns the group's offsets. It waits for open transactions that commit some."""
+        """Returns the group's committed offsets, waiting for any open transaction that is committing some."""
         return committed(self._client, self._settings.group, requires_stable=True)
 
     def maintain(self) -> float:
-        """Does the work that is due, and returns the seconds until there is more."""
+        """Sends heartbeats, rejoins the group and auto-commits, as far as each is due.
+
+        Returns the seconds until the next call is due.
+        """
         if self._clock() >= self._due["pause"]:
             try:
                 self._maintain()
@@ -295,7 +305,10 @@ class Consumer:
         self._must_join = False
 
     def _join_with_retries(self, subscription: Subscription) -> list[TopicPartition]:
-        """`Client.retry` cannot do this: one attempt may take longer than it allows for all."""
+        """Joins the group with retries, and returns the assigned partitions.
+
+        `Client.retry` cannot do this, because one attempt may take longer than its whole timeout.
+        """
         failures = 0
         while True:
             try:
@@ -347,13 +360,19 @@ class Consumer:
         return {partition: offset for partition, offset in self._buffer.positions().items() if offset >= 0}
 
     def _commit_automatically(self) -> None:
-        """After a failure the records are delivered again, or a later commit covers them."""
+        """Commits the positions if auto-commit is on and they have changed.
+
+        Errors are ignored: the records are then delivered again, or a later commit covers them.
+        """
         if self._settings.auto_commit_s is not None and self._positions() != self._committed:
             with suppress(ClientError):
                 self.commit()
 
     def _fill(self, result: PollResult[T], deadline: float, min_bytes: int) -> bool:
-        """Returns False, and leaves the result empty, if the partitions have changed meanwhile."""
+        """Fills a poll result with buffered and fetched records.
+
+        Returns False, and leaves the result empty, if the partitions have changed meanwhile.
+        """
         self._buffer.begin(result)
         partitions = self._buffer.positions().keys()
         end, count = deadline, 0

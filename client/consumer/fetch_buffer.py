@@ -23,7 +23,10 @@ T = TypeVar("T")
 RECORDS_MAX: Final = 10_000
 """The most records in one poll, however small they are."""
 OVERHEAD_BYTES: Final = 2 << 20
-"""Headers and aborted records do not count towards a poll's size, but a poll ends once they reach this many bytes."""
+"""How far the fetched bytes may exceed a poll's size limit before the poll ends.
+
+Headers and aborted records do not count towards that limit itself.
+"""
 
 
 class MemoryBudget:
@@ -34,7 +37,10 @@ class MemoryBudget:
         self._lock = threading.Lock()
 
     def exchange(self, held: int, wanted: int) -> int:
-        """Releases `held` bytes. Returns `wanted` if the budget allows it, else 0."""
+        """Replaces a reservation of `held` bytes with one of `wanted` bytes.
+
+        Returns the bytes now held: `wanted` if the budget allows it, else 0.
+        """
         with self._lock:
             granted = wanted if wanted <= self._left + held else 0
             self._left += held - granted
@@ -53,16 +59,16 @@ class _PartitionState:
 
 
 class PollResult(Generic[T]):
-    """Records that were returned to the caller, but not yet delivered."""
+    """The records of one poll. The consumer's positions move past them only when `advance` marks them as delivered."""
 
     def __init__(self, convert: Callable[[TopicPartition, Record], T], max_bytes: int) -> None:
         """`convert` raises ClientError for a record that it rejects. The position then stays before that record."""
         self.items: list[T] = []
         self.size = 0
-        """The bytes of keys and values."""
+        """The total size of the records' keys and values, in bytes."""
         self.is_full = False
         self.failure: ClientError | None = None
-        """The error that blocks one partition. The others continue."""
+        """An error that blocks one of the partitions. The other partitions continue."""
         self.ends: dict[TopicPartition, tuple[_PartitionState, int, int]] = {}
         """The offset and the leader epoch that each partition reaches with these records."""
         self._convert = convert
@@ -74,7 +80,7 @@ class PollResult(Generic[T]):
         self._fetched_bytes = 0
 
     def add(self, partition: TopicPartition, state: _PartitionState, fetched: Fetched) -> None:
-        """Raises ClientError or DecodeError."""
+        """Adds one partition's fetched records until the result is full. Raises ClientError or DecodeError."""
         start = max(state.offset, fetched.start)
         for batch in batches_of(fetched):
             for record in batch.records() if batch.next_offset > start else ():
@@ -94,17 +100,19 @@ class PollResult(Generic[T]):
 
 class FetchBuffer:
     def __init__(self, reader: Reader, reset: int | None, budget: MemoryBudget) -> None:
-        """An out-of-range position is reset to `reset`: EARLIEST or LATEST. With None, the partition fails."""
+        """`reset` is where an out-of-range position moves to: EARLIEST or LATEST. With None, the partition fails
+        instead.
+        """
         self._reader = reader
         self._reset = reset
         self._budget = budget
         self._held_bytes = 0
         self.changes = 0
-        """Counts the seeks and the dropped partitions."""
+        """The number of seeks and dropped partitions so far, by which callers notice a change."""
         self.has_moved = False
         """Whether a truncation has outdated the current poll result, which must then begin again."""
         self._states: dict[TopicPartition, _PartitionState] = {}
-        """Ordered from least to most recently served."""
+        """The state of each partition, ordered from least to most recently served."""
 
     def positions(self) -> dict[TopicPartition, int]:
         return {partition: state.offset for partition, state in self._states.items()}
@@ -174,7 +182,10 @@ class FetchBuffer:
                 self._pause(partition, state)
 
     def _collect(self, result: PollResult[T], state: _PartitionState, fetched: Fetched) -> bool:
-        """Returns whether later records of the partition may follow in this poll."""
+        """Adds fetched records to a poll result.
+
+        Returns whether later records of the partition may follow in this poll.
+        """
         try:
             if not result.is_full:
                 result.add(fetched.partition, state, fetched)

@@ -20,19 +20,19 @@ from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.versioned import encode_versioned
 
 Subscriptions: TypeAlias = Mapping[str, Collection[str]]
-"""The topics of each member."""
+"""The subscribed topics of each group member, by member id."""
 Shares: TypeAlias = dict[str, list[TopicPartition]]
 
 
 class Subscription:
     def __init__(self, client: Client, names: Collection[str], matches: Callable[[str], bool] | None = None) -> None:
-        """Either topic names, or a pattern that `matches` applies to names."""
+        """Subscribes either to the topics in `names`, or to all topics whose name `matches` accepts."""
         self._client = client
         self._matches = matches
         self.topics = sorted(set(names))
-        """With a pattern, the topics that matched at the last check."""
+        """The subscribed topics. For a pattern, these are the topics that matched at the last check."""
         self._of_others: set[str] = set()
-        """The leader of the group also watches the topics of the other members."""
+        """The topics of all group members, which the group's leader also watches for changes."""
         self._counts: dict[str, int] = {}
         self._first_counts: dict[str, int] | None = None
 
@@ -52,7 +52,7 @@ class Subscription:
         return before != self._counts
 
     def join(self, membership: Membership) -> list[TopicPartition]:
-        """Returns this member's partitions in the next generation. Raises ClientError."""
+        """Joins the group, and returns this member's partitions in the new generation. Raises ClientError."""
         # Only the leader needs fresh metadata. In a large group, a request by each member would dominate the rebalance.
         if self._first_counts is None or self._of_others or self._matches is not None:
             self._of_others = set()

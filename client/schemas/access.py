@@ -48,14 +48,14 @@ def _system_trust() -> ssl.SSLContext:
 
 class Access(NamedTuple):
     authorization: Callable[[], str] | None = None
-    """Returns the header `Authorization`. Raises CredentialsError."""
+    """A function that returns the value of the `Authorization` header, or raises CredentialsError."""
     tls: Callable[[], ssl.SSLContext] = _system_trust
-    """Makes the context for `https://`. Raises CredentialsError."""
+    """A function that creates the TLS context for `https://` URLs, or raises CredentialsError."""
     headers: Mapping[str, str] = {}
     http: HttpOptions = HttpOptions()
 
     def logged_in(self, authorization: str | None) -> Access:
-        """Returns the same with another header `Authorization`, or without one."""
+        """Returns a copy with this value for the `Authorization` header, or without the header if it is None."""
         return self._replace(authorization=None if authorization is None else lambda: authorization)
 
 
@@ -64,7 +64,10 @@ def basic(user: str, password: str) -> str:
 
 
 def access_of(properties: Mapping[str, str]) -> Access:
-    """Raises ClientError."""
+    """Reads a schema registry's credentials, TLS settings and HTTP options from client properties.
+
+    Raises ClientError.
+    """
     own = {key.removeprefix(PREFIX): value for key, value in properties.items() if key.startswith(PREFIX)}
     known = {key: value.strip() for key, value in {**properties, **own}.items() if value.strip()}
     try:

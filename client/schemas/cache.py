@@ -12,7 +12,7 @@ V = TypeVar("V")
 
 
 class Cache(Generic[K, V]):
-    """Drops the least recently used entries once their weights add up to more than `capacity`."""
+    """An LRU cache that drops the least recently used entries once their weights add up to more than `capacity`."""
 
     def __init__(self, capacity: int) -> None:
         self._room = capacity
@@ -28,7 +28,7 @@ class Cache(Generic[K, V]):
             return entry[0]
 
     def put(self, key: K, value: V, weight: int = 1) -> V:
-        """Returns the value. The newest entry always stays, even if it alone exceeds the capacity."""
+        """Stores a value, and returns it. The newest entry always stays, even if it alone exceeds the capacity."""
         with self._lock:
             _, replaced = self._entries.pop(key, (None, 0))
             self._entries[key] = (value, weight)

@@ -44,20 +44,33 @@ class DecodedJson(bytes):
 
 
 def without_branch_names(data: bytes | None) -> bytes | None:
-    """Returns the JSON in which a path finds a field in every branch of an Avro union; None if it is not needed."""
+    """Returns decoded Avro JSON without the branch names that wrap union values, so that one path finds a field in
+    every branch.
+
+    Returns None if the data has no such names.
+    """
     return data.without_branch_names if isinstance(data, DecodedJson) and data.decoded.schema_type == "AVRO" else None
 
 
 class LenientDecoder:
-    """It returns the cause of a failure instead of raising it, and needs no registry until data names a schema."""
+    """Decodes keys and values by their schemas, and returns errors instead of raising them.
+
+    It needs no registry until some data names a schema.
+    """
 
     def __init__(self, open_serde: Callable[[], Serde]) -> None:
-        """`open_serde` is called at most once. It raises ClientError if there is no registry."""
+        """`open_serde` creates the `Serde` on first use, and is called at most once.
+
+        It raises ClientError if there is no registry.
+        """
         self._open_serde = open_serde
         self.describe = lru_cache(SCHEMAS_MAX)(self._describe)
 
     def decode(self, data: bytes | None, source: Source, headers: Headers) -> Decoded | SerializationError | None:
-        """Returns None if the data names no schema."""
+        """Returns the decoded key or value, or the error that prevented decoding.
+
+        Returns None if the data names no schema.
+        """
         if data is None or not (headers or data[:1] == MAGIC) or not names_schema(data, headers, source.part):
             return None
         try:
@@ -67,13 +80,13 @@ class LenientDecoder:
 
     @property
     def serde(self) -> Serde:
-        """Raises UnknownSchemaError if there is no registry."""
+        """The `Serde`, which is created on first use. Raises UnknownSchemaError if there is no registry."""
         if isinstance(self._serde_or_cause, str):
             raise UnknownSchemaError(self._serde_or_cause)
         return self._serde_or_cause
 
     def _describe(self, schema_id: SchemaId, source: Source, message: str | None) -> tuple[FieldType, set[bytes]]:
-        """Returns the type of decoded data, and how the JSON of each branch with a name begins."""
+        """Returns a schema's value type, and the JSON prefixes with which its named union branches begin."""
         from schemas.branches import find_unions
 
         type_ = self.serde.registry.schema(schema_id, source.subject).value_type(message)

@@ -12,7 +12,7 @@ REFERENCE_EXISTS: Final = 42206
 
 
 class RegistryUnavailableError(ClientError):
-    """None of the addresses responded as a registry."""
+    """None of the configured URLs responded like a schema registry."""
 
 
 class RegistryRefusedError(ClientError):
@@ -39,4 +39,7 @@ class InvalidJsonError(SerializationError):
 
 
 class UnknownSchemaError(SerializationError):
-    """Data names a schema that is not available. It may only look as if it had one."""
+    """A key or value names a schema that is not available.
+
+    The data may also just happen to look like the wire format.
+    """

@@ -28,7 +28,7 @@ class HttpOptions(NamedTuple):
     backoff_s: float = 1.0
     backoff_max_s: float = 20.0
     connect_timeout_s: float = 0.0
-    """0 leaves it to the caller, as for the next."""
+    """The timeout for connecting. As with `read_timeout_s`, 0 means the transport's general timeout."""
     read_timeout_s: float = 0.0
     proxy: tuple[str, int] | None = None
 
@@ -38,7 +38,10 @@ class HttpOptions(NamedTuple):
 
 
 def http_options(properties: Mapping[str, str]) -> HttpOptions:
-    """Raises ClientError."""
+    """Reads the retry, timeout and proxy options from a registry client's properties.
+
+    Raises ClientError for an invalid value.
+    """
     fields: dict[str, object] = {
         field: _number(properties, key) / 1000 for key, field in _TIMES.items() if key in properties
     }

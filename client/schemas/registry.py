@@ -34,10 +34,13 @@ TIMEOUT_S: Final = 30.0
 NAMED_REFERRERS_MAX: Final = 5
 _REFERRED: Final = re.compile(r"keytype=SCHEMA,subject=(.+),version=([0-9]+)\}")
 CACHED_CHARACTERS: Final = 1 << 20
-"""The total text length of cached schemas. A parsed schema takes many times more memory than its text."""
+"""The limit on the total text length of the cached schemas.
+
+A parsed schema takes many times more memory than its text.
+"""
 LEAST_WEIGHT: Final = 1000
 REFERENCES_MAX: Final = 1000
-"""The most schemas that one may refer to, directly or indirectly."""
+"""The most schemas that one schema may refer to, directly or indirectly."""
 DEPTH_MAX: Final = 100
 
 
@@ -56,7 +59,7 @@ class Definition(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class Version(Definition, frozen=True, kw_only=True):
-    """A schema under a subject."""
+    """One version of a subject: its schema, version number and schema id."""
 
     subject: str
     version: int
@@ -64,7 +67,7 @@ class Version(Definition, frozen=True, kw_only=True):
 
 
 class AnnotatedVersion(Version, frozen=True, kw_only=True):
-    """A version with its metadata and rules, which belong to the content of its id."""
+    """A subject's version with its metadata and rule set, which are part of what its schema id identifies."""
 
     metadata: dict[str, Any] | None = None
     rule_set: dict[str, Any] | None = None
@@ -123,7 +126,7 @@ class Registry:
 
     @property
     def url(self) -> str:
-        """The address, without a password."""
+        """The registry's URL, without a password."""
         return self._transport.url
 
     def map_by_key(self, call: Callable[[K], T], keys: Collection[K]) -> dict[K, T]:
@@ -131,13 +134,18 @@ class Registry:
         return dict(zip(keys, read_ahead(call, keys), strict=True))
 
     def definition(self, schema_id: SchemaId, subject: str | None = None) -> Definition:
-        """Each context has its own ids. The registry finds the context from `subject`, even if that names none."""
+        """Fetches a schema by id or GUID. Each schema context has its own ids, so the registry uses `subject` to
+        find the context, even if the subject has no context prefix.
+        """
         if isinstance(schema_id, str):
             return self._ask(Definition, "GET", f"/schemas/guids/{_part(schema_id)}")
         return self._ask(Definition, "GET", f"/schemas/ids/{schema_id}", subject=subject or "")
 
     def schema(self, schema_id: SchemaId, subject: str | None = None) -> Schema:
-        """Returns the parsed schema of an id or a GUID. Raises UnusableSchemaError, too."""
+        """Returns the parsed schema of an id or a GUID, from the cache if possible.
+
+        Raises UnusableSchemaError if it cannot be parsed.
+        """
         schema = self.cached(schema_id, subject)
         if schema is None:
             definition = self.definition(schema_id, subject)
@@ -148,14 +156,14 @@ class Registry:
         return schema
 
     def cached(self, schema_id: SchemaId, subject: str | None = None) -> Schema | None:
-        """Returns the parsed schema of an id if that takes no request."""
+        """Returns the parsed schema of an id if it is cached, and otherwise None."""
         return self._schemas.get(_cache_key(schema_id, subject))
 
     def _ids_of(self, guid: str) -> list[_ContextId]:
         return self._ask(list[_ContextId], "GET", f"/schemas/guids/{_part(guid)}/ids")
 
     def _context_of(self, schema_id: SchemaId, subject: str | None) -> str:
-        """Returns the prefix of the context in which a schema's references count."""
+        """Returns the prefix of the schema context in which a schema's references are resolved."""
         if isinstance(schema_id, str):
             return next((each.prefix for each in self._ids_of(schema_id)), "")
         if subject is None or context_prefix(subject):
@@ -170,13 +178,17 @@ class Registry:
         return context_prefix(places[0].subject) if places else ""
 
     def parsed(self, definition: Definition, subject: str = "", *, is_new: bool = False) -> Schema:
-        """Parses a schema, and fetches its references for that. Raises UnusableSchemaError, too.
+        """Parses a schema, fetching the schemas that it refers to. Raises UnusableSchemaError if it is invalid.
 
-        A schema that `is_new` must not have the faults that older registries accepted."""
+        A schema that `is_new` must not have the faults that older registries accepted.
+        """
         return _ReferenceResolver(self).parsed(definition, context_prefix(subject), is_new=is_new)
 
     def places(self, schema_id: SchemaId, subject: str = "") -> list[tuple[str, int]]:
-        """Returns the subjects and versions that have a GUID, or an id in the context of `subject`."""
+        """Returns the (subject, version) pairs that use a schema.
+
+        An id is looked up in the context of `subject`, and a GUID in all contexts.
+        """
         if isinstance(schema_id, str):
             return sorted(place for each in self._ids_of(schema_id) for place in self.places(each.id, each.prefix))
         places = self._ask(list[_SubjectVersion], "GET", f"/schemas/ids/{schema_id}/versions", subject=subject)
@@ -188,7 +200,7 @@ class Registry:
         return found if isinstance(found, str) and found else None
 
     def subjects(self, *, deleted: bool = False) -> list[str]:
-        """With `deleted`, soft-deleted subjects are included."""
+        """Returns the sorted names of all subjects. With `deleted`, soft-deleted subjects are included."""
         return sorted(self._ask(list[str], "GET", "/subjects", deleted=deleted))
 
     def versions(self, subject: str, *, deleted: bool = False) -> list[int]:
@@ -202,7 +214,9 @@ class Registry:
         return list(_annotations(self.annotated_version(subject, version)))
 
     def annotated_version(self, subject: str, version: int) -> AnnotatedVersion:
-        """Returns a version, even a soft-deleted one, with the very text from which its GUID is computed."""
+        """Returns a version, even a soft-deleted one, with its schema text exactly as stored, from which its GUID is
+        computed.
+        """
         return self._ask(AnnotatedVersion, "GET", f"{_of(subject)}/versions/{version}", deleted=True, asStored=True)
 
     def import_version(self, version: AnnotatedVersion) -> int:
@@ -215,7 +229,10 @@ class Registry:
         return self._ask(list[int], "GET", f"{_of(subject)}/versions/{_part(version)}/referencedby")
 
     def register(self, subject: str, definition: Definition, *, normalize: bool = False) -> int:
-        """Returns the id. A schema that the subject already has keeps its id and version."""
+        """Registers a schema under a subject, and returns its id.
+
+        A schema that the subject already has keeps its id and version.
+        """
         return self._ask(_Id, "POST", f"{_of(subject)}/versions", _body(definition), normalize=normalize).id
 
     def look_up(self, subject: str, definition: Definition, *, normalize: bool = False) -> Version | None:
@@ -228,13 +245,15 @@ class Registry:
             raise
 
     def check(self, subject: str, definition: Definition, version: int | str | None = None) -> Verdict:
-        """Checks a schema against one version, or else against all that the subject's level names."""
+        """Checks a schema's compatibility with one version of a subject, or by default with all that its
+        compatibility level requires.
+        """
         path = f"/compatibility{_of(subject)}/versions{'' if version is None else f'/{_part(version)}'}"
         verdict = self._ask(_Verdict, "POST", path, _body(definition), verbose=True)
         return Verdict(verdict.is_compatible, verdict.messages or [])
 
     def delete_subject(self, subject: str, *, permanent: bool = False) -> list[int]:
-        """Returns the deleted versions. A permanent deletion must follow a soft one."""
+        """Deletes a subject, and returns its version numbers. A permanent deletion must follow a soft one."""
         return self._delete(list[int], _of(subject), permanent)
 
     def delete_version(self, subject: str, version: int | str, *, permanent: bool = False) -> int:
@@ -262,7 +281,7 @@ class Registry:
             return None
 
     def set_mode(self, subject: str, mode: str | None) -> None:
-        """None makes the subject inherit its mode."""
+        """Sets a subject's mode, such as IMPORT. None makes the subject inherit its mode."""
         if mode is None:
             self._transport.ask("DELETE", f"/mode/{_part(subject)}")
         else:
@@ -270,7 +289,9 @@ class Registry:
             self._transport.ask("PUT", f"/mode/{_part(subject)}?force=true", {"mode": mode})
 
     def settings(self, scope: str | None) -> dict[str, Any]:
-        """Returns the own settings of a subject, a context or the registry, under the names of `set_settings`."""
+        """Returns the settings that are set directly on a subject, a context or the registry, with the keys that
+        `set_settings` takes.
+        """
         try:
             found = self._ask(dict[str, Any], "GET", _config(scope))
         except RegistryRefusedError as error:
@@ -290,7 +311,10 @@ class Registry:
         self._transport.ask("DELETE", _config(subject))
 
     def _delete(self, response_type: type[T], path: str, permanent: bool) -> T:
-        """A registry names only the version that is referred to, so this adds the versions that refer to it."""
+        """Sends a deletion request.
+
+        If a reference prevents it, this adds the referring versions to the error, which the registry does not name.
+        """
         try:
             return self._ask(response_type, "DELETE", path, permanent=permanent)
         except RegistryRefusedError as error:
@@ -324,7 +348,10 @@ class _ReferenceResolver:
     def __init__(self, registry: Registry) -> None:
         self._registry = registry
         self._parsed: dict[tuple[str, int], Schema | None] = {}
-        """None marks a version whose own references are being fetched."""
+        """The parsed references by subject and version.
+
+        None marks a version whose own references are still being fetched.
+        """
         self.characters = 0
 
     def parsed(self, definition: Definition, context: str, depth: int = 0, *, is_new: bool = False) -> Schema:
@@ -338,7 +365,10 @@ class _ReferenceResolver:
             raise UnusableSchemaError(str(error)) from None
 
     def _references(self, references: Sequence[Reference], context: str, depth: int) -> list[tuple[str, Schema]]:
-        """A subject that names no context is in that of the schema that refers to it."""
+        """Returns the name and parsed schema of each reference.
+
+        A subject without a context prefix is looked up in `context`, that of the referring schema.
+        """
         found = []
         for each in references:
             subject = each.subject if context_prefix(each.subject) else context + each.subject

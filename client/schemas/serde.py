@@ -35,14 +35,17 @@ if TYPE_CHECKING:
 
 PAUSE_S: Final = 30.0
 MISSES_FREE: Final = 20
-"""The burst of unknown ids that a source may have. It regains one every MISS_S."""
+"""How many unknown schema ids a topic's keys or values may have in a burst before lookups are rate-limited.
+
+One is regained every MISS_S.
+"""
 MISS_S: Final = 1.0
 REMEMBERED_MAX: Final = 1000
 
 
 class Decoded(NamedTuple):
     json: bytes
-    """One line of JSON, with all digits."""
+    """The decoded data as one line of JSON. Numbers keep all their digits."""
     schema_id: SchemaId
     schema_type: str
     message: str | None = None
@@ -50,14 +53,18 @@ class Decoded(NamedTuple):
 
     @property
     def value(self) -> Any:
-        """As `json.loads` would return it, but a number that a float would change is a Decimal."""
+        """The data as Python objects, as from `json.loads`, except that a number which a float would change is a
+        Decimal.
+        """
         from schemas.json_values import load_plain
 
         return load_plain(self.json)
 
     @property
     def json_with_message(self) -> bytes:
-        """The JSON for a copy, which also names its Protobuf message."""
+        """The JSON with an `@type` field for a Protobuf message other than the file's first, so that it can be
+        encoded again.
+        """
         if self.message is None or not self.json.startswith(b"{") or self.json.startswith(b'{"@type"'):
             return self.json
         return b'{"@type":"%b"%b%b' % (self.message.encode(), b"" if self.json == b"{}" else b",", self.json[1:])
@@ -68,7 +75,7 @@ class Target(NamedTuple):
 
     schema_id: SchemaId
     subject: str | None = None
-    """It determines the context of the id."""
+    """The subject that determines in which schema context the id is looked up."""
     message: str | None = None
     """The Protobuf message; the default is the first."""
 
@@ -93,10 +100,12 @@ class Serde:
         """The time until which the registry is not called, and the cause."""
         self._unknown: Cache[tuple[SchemaId, Source | None], tuple[float, str]] = Cache(REMEMBERED_MAX)
         self._misses_paid: Cache[Source | None, float] = Cache(REMEMBERED_MAX)
-        """For each source, the time at which it will have regained all its free misses."""
+        """The rate limit on unknown schema ids: for each source, the time at which it has regained its whole burst."""
 
     def decode(self, data: bytes | None, source: Source | None = None, headers: Headers = ()) -> Decoded | None:
-        """Returns None if the data names no schema, its schema is unavailable, or the data does not fit it."""
+        """Decodes a key or value to JSON. Returns None if it names no schema, its schema is unavailable, or it does
+        not match the schema.
+        """
         try:
             return self.decode_or_explain(data, source, headers)
         except SerializationError:
@@ -105,12 +114,14 @@ class Serde:
     def decode_or_explain(
         self, data: bytes | None, source: Source | None = None, headers: Headers = ()
     ) -> Decoded | None:
-        """Returns None if the data names no schema. Raises SerializationError with any other cause."""
+        """Decodes a key or value to JSON. Returns None if it names no schema, and raises SerializationError for any
+        other failure.
+        """
         found = None if data is None else unframed(data, source and schema_header(source.part, headers))
         return None if found is None else self._decode_payload(*found, self._schema(found[0], source))
 
     def read(self, data: bytes, source: Source | None = None, headers: Headers = ()) -> Decoded:
-        """Raises SerializationError, or the errors of the registry."""
+        """Decodes a key or value that must have a schema. Raises SerializationError, or the errors of the registry."""
         found = unframed(data, source and schema_header(source.part, headers))
         if found is None:
             raise SerializationError("it does not begin with a zero byte and a schema's id")
@@ -123,13 +134,14 @@ class Serde:
         return self._decode_payload(*found, schema)
 
     def encode(self, text: bytes, target: Target) -> bytes:
-        """Returns the wire format of JSON text. Raises SerializationError, or the errors of the registry."""
+        """Encodes JSON text in Confluent's wire format. Raises SerializationError, or the errors of the registry."""
         return framed(target.schema_id, self._encode_payload(text, target)[1])
 
     def encode_part(self, text: bytes, target: Target, part: str, headers: Headers) -> tuple[bytes, Headers]:
-        """Like `encode`, for the `key` or `value` of a record with headers. Returns the data and the headers.
+        """Encodes JSON text as a record's `key` or `value`, and returns the data and the record's new headers.
 
-        Consumers prefer a header that names the schema. So a record with such a header names its schema there."""
+        Consumers prefer a header that names the schema. So if the record has such a header, the schema is named there.
+        """
         header = schema_header(part, headers)
         if header is None and isinstance(target.schema_id, int):
             return self.encode(text, target), headers
@@ -169,7 +181,10 @@ class Serde:
         return Decoded(json, schema_id, schema.schema_type, None if message == schema.name else message)
 
     def _schema(self, schema_id: SchemaId, source: Source | None) -> Schema:
-        """Raises SerializationError."""
+        """Returns a schema from the cache or the registry, limiting repeated failed lookups.
+
+        Raises SerializationError if it is unavailable.
+        """
         subject = source and source.subject
         schema = self.registry.cached(schema_id, subject)
         if schema is not None:

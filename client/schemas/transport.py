@@ -40,7 +40,7 @@ class Endpoint(NamedTuple):
     port: int | None
     path: str
     shown: str
-    """The address without its password."""
+    """The URL without its password, for messages."""
     authorization: str | None
 
 
@@ -74,7 +74,7 @@ class _Response(NamedTuple):
 
 
 class _Failure(NamedTuple):
-    """The outcome of an attempt at one URL."""
+    """A failed attempt to send a request to one URL."""
 
     error: RegistryRefusedError | str
     is_temporary: bool
@@ -93,7 +93,10 @@ class Transport:
     def __init__(
         self, urls: str, access: Access, timeout_s: float, sleep: Callable[[float], None] = time.sleep
     ) -> None:
-        """No retry begins after `timeout_s`. Raises ClientError for a bad address, and does not connect yet."""
+        """Parses the URLs without connecting, and raises ClientError for a bad one.
+
+        No retry of a request begins after `timeout_s`.
+        """
         self._endpoints = endpoints_of(urls)
         self._access = access
         self._timeout_s = timeout_s
@@ -107,7 +110,9 @@ class Transport:
         return self._endpoints[0].shown
 
     def ask(self, method: str, path: str, body: object = None) -> Any:
-        """Returns the JSON of the response. Raises RegistryUnavailableError or RegistryRefusedError."""
+        """Sends a request with retries, and returns the response's JSON. Raises RegistryUnavailableError or
+        RegistryRefusedError.
+        """
         data = None if body is None else json.dumps(body).encode()
         until_s, retry = time.monotonic() + self._timeout_s, 0
         while True:
@@ -128,7 +133,10 @@ class Transport:
             retry += 1
 
     def _attempt(self, endpoint: Endpoint, method: str, path: str, data: bytes | None) -> Any:
-        """Returns the JSON of the response, or a `_Failure`. Raises RegistryRefusedError for a final refusal."""
+        """Sends a request to one URL, and returns the response's JSON or a `_Failure`.
+
+        Raises RegistryRefusedError for a final refusal.
+        """
         try:
             status, body, retry_after_s = self._exchange(endpoint, method, path, data)
         except _NotSentError as error:
@@ -203,7 +211,10 @@ class Transport:
             return None if index is None else self._idle.pop(index)[1]
 
     def _connection(self, endpoint: Endpoint) -> http.client.HTTPConnection:
-        """Raises _NotSentError."""
+        """Opens a new connection to an endpoint, through the proxy if there is one.
+
+        Raises _NotSentError if that fails.
+        """
         options = self._access.http
         address = (endpoint.host, endpoint.port or (80 if endpoint.scheme == "http" else 443))
         host, port = options.proxy or address
@@ -231,7 +242,10 @@ class Transport:
 
 
 def _error_of(failures: Mapping[Endpoint, _Failure]) -> ClientError:
-    """A registry's own message says more than a failed connection."""
+    """Returns the error to raise after all URLs have failed.
+
+    It prefers a registry's own message, which says more than a failed connection.
+    """
     for failure in failures.values():
         if isinstance(failure.error, RegistryRefusedError):
             return failure.error
@@ -240,7 +254,10 @@ def _error_of(failures: Mapping[Endpoint, _Failure]) -> ClientError:
 
 
 def _parse_response(status: int, data: bytes) -> Any:
-    """Raises RegistryRefusedError for a registry's error, and OSError for another program's response."""
+    """Returns the JSON of a successful response.
+
+    Raises RegistryRefusedError for a registry's error, and OSError for a response from something other than a registry.
+    """
     try:
         response = json.loads(data)
     except (ValueError, RecursionError):

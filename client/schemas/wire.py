@@ -22,12 +22,12 @@ HEADERS: Final = {"key": "__key_schema_id", "value": "__value_schema_id"}
 _GUID: Final = re.compile(r"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}")
 
 SchemaId: TypeAlias = int | str
-"""An id, which counts within one context, or a GUID."""
+"""A schema's numeric id, which is unique within one schema context, or its GUID."""
 Headers: TypeAlias = Sequence[tuple[str, bytes | None]]
 
 
 class Source(NamedTuple):
-    """The keys or the values of a topic."""
+    """Where data comes from: a topic, and whether it is a record's `key` or `value`."""
 
     topic: str
     part: str
