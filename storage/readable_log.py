@@ -172,10 +172,10 @@ class ReadableLog:
         return self._empty_slice(max_offset, segments, len(segments) - 1)
 
     def _check_replaced(self, segments: Sequence[Segment], error: OSError) -> None:
-        """Raises a read error as a storage error, unless the file is missing because these segments were deleted or
-        replaced.
+        """Handles a read error.
 
-        The caller then retries.
+        Returns normally, so that the caller retries, if the file is missing because these segments were deleted or
+        replaced. Otherwise it raises.
         """
         if isinstance(error, BlockingIOError):
             raise error
@@ -295,7 +295,10 @@ class ReadableLog:
         return offset
 
     def check_batches(self, found: LogSlice, data: Buffer) -> None:
-        """Raises HoleError if the content of a slice is damaged. For the node's own readers, which cannot skip it."""
+        """Verifies the batches that were read from a slice, and raises HoleError if they are damaged.
+
+        The node's own readers use this, because they cannot skip damage.
+        """
         segment = found.segments[found.number]
         is_whole = found.position + len(data) >= segment.size
         end_offset = self.log_end_offset if is_whole else None

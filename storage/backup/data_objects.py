@@ -58,7 +58,7 @@ class DataObjectEncoder:
 
 
 def check_range(expected: Range, data: Buffer) -> None:
-    """Raises BackupFormatError unless `data` is the content of the range."""
+    """Checks downloaded bytes against a range's size and checksum. Raises BackupFormatError if they do not match."""
     if len(data) != expected.size or crc32c(data) != expected.crc:
         offsets = f"offsets {expected.start_offset} to {expected.end_offset - 1}"
         raise BackupFormatError(f"{expected.key} is damaged at byte {expected.position}: wrong checksum of {offsets}")

@@ -42,7 +42,9 @@ class DamageSearch:
         self._outdated: list[int] = []
 
     def refuse_unless_repairable(self, problem: str) -> None:
-        """Raises CorruptLogError if this kind of log cannot have holes, because nothing would fill them."""
+        """Refuses to open a damaged log that no repair could fix, such as the metadata log, by raising
+        CorruptLogError.
+        """
         if self._manifest is None:
             raise CorruptLogError(self._directory, f"{problem}. {repair_advice(self._directory)}")
 
