@@ -219,8 +219,10 @@ class ConfigLayers:
         tiered_topics.check_topic(values, self.topic_values(old_overrides or {}), self.effective)
 
     def check_broker(self, settings: Mapping[str, str], stored: Mapping[str, str], *, is_cluster_default: bool) -> None:
-        """Raises ConfigError unless this broker can run with these dynamic settings, per-broker or cluster-wide, in
-        place of the `stored` ones."""
+        """Validates per-broker or cluster-wide dynamic `settings` as the replacement of the `stored` ones.
+
+        Raises ConfigError if this broker could not run with them.
+        """
         for name, text in settings.items():
             if text != stored.get(name):
                 check_key(name, text, is_cluster_default=is_cluster_default)
@@ -243,7 +245,7 @@ class ConfigLayers:
         return self.static.reconfigured(merge_layers(self.static.original, *wanted))
 
     def check_group(self, overrides: Mapping[str, str]) -> None:
-        """Raises ConfigError unless a group may set all of these together, within the broker's bounds."""
+        """Validates a group's `overrides` as a whole, and against the broker's bounds. Raises ConfigError."""
         values = {name: self._group_default(name) for name in GROUP_KEYS}
         for name, text in overrides.items():
             if name not in GROUP_KEYS:
