@@ -101,7 +101,9 @@ class Consumer:
         self._used_s = clock()
         self._topics_checked_s = -math.inf
         self._silence: tuple[float, str] | None = None
-        """Since when the leaders have not responded, and the last cause."""
+        """The time since which the partitions' leaders have not responded, and the last cause; None while they
+        respond.
+        """
         self.last_error: ClientError | None = None
         """The reason why the last `maintain` failed."""
 
