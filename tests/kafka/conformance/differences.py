@@ -12,6 +12,7 @@ from bench.pages import Section
 from tests.kafka.conformance.cases import Case
 
 PAGE = Path("docs/reference/differences.md")
+SHOWN_BY_DEPLOYMENTS = "tests/unit/broker/coordinator/groups/deployments shows it"
 
 
 def anything(_: Any) -> bool:
@@ -272,6 +273,91 @@ DIFFERENCES: tuple[Difference, ...] = (
         "[rebalance](../start/compatibility.md#static-members).",
         "Apache Kafka gives it its old assignment, and no member reads the new topic or partition (KAFKA-12759).",
         unshown="tests/features/clients/test_static_members.py shows it with a real client",
+    ),
+    Difference(
+        "JoinGroup",
+        "a_static_member_with_other_metadata",
+        "",
+        "A returning static member's settings replace all earlier ones. Its earlier assignors cause no conflict, its "
+        "new session timeout applies at once, and it does not count twice against `group.max.size`.",
+        "Apache Kafka rejects it until its old session has expired, or removes it after its old timeout.",
+    ),
+    Difference(
+        "JoinGroup",
+        "^$",
+        "^$",
+        "After the coordinator has moved, a member without the group's current assignor waits for one rebalance. It "
+        "is rejected only if the members turn out to share no assignor with it.",
+        "Apache Kafka stores only the current assignor, and rejects the member although all others support its own.",
+        unshown=SHOWN_BY_DEPLOYMENTS,
+    ),
+    Difference(
+        "JoinGroup",
+        "^$",
+        "^$",
+        "The new id of a static member that returns during a rebalance is stored before the response.",
+        "Apache Kafka's next coordinator fences that member, if it takes over before the rebalance has ended.",
+        unshown=SHOWN_BY_DEPLOYMENTS,
+    ),
+    Difference(
+        "Heartbeat",
+        "^$",
+        "^$",
+        "A stable group of consumers [rebalances once](../start/compatibility.md#static-members) if its leader does "
+        "not assign new partitions.",
+        "In Apache Kafka they stay unread if no member knows that it is the leader (KAFKA-13435).",
+        unshown=SHOWN_BY_DEPLOYMENTS,
+    ),
+    Difference(
+        "SyncGroup",
+        "^$",
+        "^$",
+        "After a change between the classic and the consumer protocol, a member may name the assignor that its join "
+        "has returned.",
+        "Apache Kafka may return INCONSISTENT_GROUP_PROTOCOL, which is fatal for clients.",
+        unshown=SHOWN_BY_DEPLOYMENTS,
+    ),
+    Difference(
+        "ConsumerGroupHeartbeat",
+        "^$",
+        "^$",
+        "A join without a pattern, assignor or rack removes the member's earlier one.",
+        "In Apache Kafka, a returning static member keeps the partitions of its old pattern, and nobody reads them.",
+        unshown=SHOWN_BY_DEPLOYMENTS,
+    ),
+    Difference(
+        "ConsumerGroupHeartbeat",
+        "^$",
+        "^$",
+        "An upgrade to the consumer protocol computes a new assignment if the classic one is incomplete.",
+        "In Apache Kafka, recently added partitions stay unread if the members are static.",
+        unshown=SHOWN_BY_DEPLOYMENTS,
+    ),
+    Difference(
+        "ConsumerGroupHeartbeat",
+        "^$",
+        "^$",
+        "Groups with `range`, `roundrobin`, `sticky` or `cooperative-sticky` can be upgraded even if their "
+        "assignments have user data.",
+        "Apache Kafka takes librdkafka's `cooperative-sticky` for a custom assignor, and rejects the new member.",
+        unshown=SHOWN_BY_DEPLOYMENTS,
+    ),
+    Difference(
+        "ConsumerGroupHeartbeat",
+        "^$",
+        "^$",
+        "A removed member whose group has become a classic one gets UNKNOWN_MEMBER_ID, and rejoins.",
+        "Apache Kafka returns GROUP_ID_NOT_FOUND, which is fatal for clients.",
+        unshown=SHOWN_BY_DEPLOYMENTS,
+    ),
+    Difference(
+        "OffsetCommit",
+        "^$",
+        "^$",
+        "An offset is kept for at least `offsets.retention.minutes` after its commit.",
+        "Apache Kafka counts from when a classic group became empty, and deletes the fresh commits of consumers "
+        "that have moved to `assign()`.",
+        unshown=SHOWN_BY_DEPLOYMENTS,
     ),
     Difference(
         "CreatePartitions",
