@@ -42,24 +42,26 @@ class Team:
         library = self.random.choice([JAVA, JAVA, JAVA, JAVA, LIBRDKAFKA, LIBRDKAFKA, AIOKAFKA, KAFKA_GO])
         modern = ["consumer"] * 3 if library.is_modern else []
         self.values = {
-            "protocol": ["classic", "classic", *modern, *self.random.choice([[], [], ["assign"] * 3])],
+            "protocol": ["classic", *modern, *self.random.choice([[], [], ["assign"] * 2])],
             "assignors": ASSIGNORS if library.is_modern else EAGER,
             "server_assignor": [None, "range", "uniform"],
-            "instance_id": [None, "a", "a", "a", "b"] if library.has_static_members else [None],
+            "instance_id": [None, None, "a", "a", "a", "a", "b"] if library.has_static_members else [None],
             "topics": TOPICS,
-            "pattern": [None, None, "[tu]"],
+            "pattern": [None, "[tu]"],
             "session_s": [10, 10, 45, 120],
             "rebalance_s": [60, 300],
             "metadata_age_s": [5, 300],
         }
-        self.first = Settings(library, **{name: self.random.choice(each) for name, each in self.values.items()})
-        kinds = ["protocol", "protocol", "assignors", "assignors", "pattern", "session_s", *self.values]
-        self.changing = self.random.sample(kinds, self.random.randint(1, 4))
+        first = Settings(library, **{name: self.random.choice(each) for name, each in self.values.items()})
+        self.first = first._replace(protocol=self.random.choice(["classic", "classic", *modern[:1]]))
+        kinds = ["protocol", "protocol", "assignors", "assignors", "pattern", "session_s"] * 2 + list(self.values)
+        self.changing = self.random.sample(kinds, self.random.randint(1, 3))
         self.pauses_s = self.random.choice([[0, 1, 1, 2, 3], [1, 3, 5, 10], [1, 10, 30, 100]])
 
-    def choose_change(self):
+    def choose_change(self, slot):
         name = self.random.choice(self.changing)
-        return {name: self.random.choice(self.values[name])}
+        present = getattr(self.deployment.settings.get(slot, self.first), name)
+        return {name: self.random.choice([each for each in self.values[name] if each != present] or [present])}
 
     def release(self, slot, change, *, may_add=False):
         """Restarts a slot's consumer with changed settings. An instance id is a letter, followed by the slot."""
@@ -73,13 +75,15 @@ class Team:
 
     def plan_step(self, at_s):
         choice, deployment = self.random.choice, self.deployment
-        slot, change = choice(SLOTS), self.choose_change()
+        slot = choice([0, 1, *SLOTS])
+        change = self.choose_change(slot)
         if self.random.random() < 0.25:  # A rolling restart.
             gap_s = choice(self.pauses_s)
             for each in SLOTS:
                 self.plan[at_s + each * gap_s].append(partial(self.release, each, change))
             return
         steps = [
+            partial(self.release, slot, change),
             partial(self.release, slot, change),
             partial(self.release, slot, change, may_add=True),
             partial(self.release, slot, change, may_add=True),
@@ -95,13 +99,16 @@ class Team:
         self.plan[at_s].append(choice(steps))
 
     async def run(self):
-        for slot in SLOTS[: self.random.choice([1, 2, 2, 3])]:
-            self.release(slot, {}, may_add=True)
         for _ in range(3):  # Each round ends with the checks, so that later changes cannot repair a fault.
-            self.plan.clear()
+            for slot in sorted({0, 1} - self.deployment.settings.keys()):
+                self.release(slot, {}, may_add=True)
             await self.deployment.run(30)
-            at_s = 0
-            for _ in range(self.random.choice([1, 2, 3, 5, 10, 15])):
+            self.plan.clear()
+            # Teams often do one of these just before a release.
+            usual = [partial(self.deployment.add_partitions, "t"), self.deployment.move_coordinator]
+            self.plan[0] = self.random.sample(usual, self.random.choice([0, 1, 1, 2]))
+            at_s = self.random.choice(self.pauses_s)
+            for _ in range(self.random.choice([1, 1, 2, 3, 5, 12])):
                 self.plan_step(at_s)
                 at_s += self.random.choice(self.pauses_s)
             for second in range(max(self.plan) + 1):
