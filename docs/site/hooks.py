@@ -33,6 +33,8 @@ OUTSIDE_PAGES: Final = {
 LIST_INDENT: Final = 4
 
 _LINK: Final = re.compile(r"\[(?P<text>[^\]]*)\]\((?P<path>[^)#:\s]+)(?P<anchor>#[^)\s]*)?\)")
+_INDEX_LINK: Final = "[All pages of the manual](../README.md)\n"
+"""It is for readers of the repository. The site has its navigation, and the search would show it in excerpts."""
 _LIST_MARKER: Final = re.compile(r" *(?:[-*]|\d+\.) ")
 _THEME_WORKER: Final = re.compile(r"assets/javascripts/workers/search\.\w+\.min\.js")
 _REDIRECT: Final = """\
@@ -76,6 +78,7 @@ def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, files: Fil
     if repository := _repository(config):
         path = source.relative_to(Path(config.docs_dir).resolve().parent)
         markdown = repository.published_page(path.as_posix(), markdown)
+    markdown = markdown.replace(_INDEX_LINK, "")
     return _LINK.sub(partial(_rewrite_link, source, config), _indent_lists(markdown))
 
 
