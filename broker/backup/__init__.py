@@ -1,4 +1,7 @@
-"""Continuous backup of the cluster to an object store. Only a node with `barnabas.backup.url` imports it.
+"""Continuous backup of the cluster to an object store. Only a node with `barnabas.backup.url` imports this package.
+
+A backup is a chain of points. Each point is a state that can be restored, and is made from a cut: the high watermarks
+of all partitions at one instant. Read `coordinator.py` first.
 
     service.py        the part of a broker: starts the others, answers other brokers, and has the status (status.py)
     coordinator.py    on the active broker with the lowest id: makes a backup point every interval

@@ -16,14 +16,17 @@ from storage.files import BytesReader
 
 class CheckedBatches(NamedTuple):
     data: bytes
-    """The intact batches of the range."""
+    """The concatenated batches of the offset range that passed the check."""
     gaps: list[Gap]
     has_all_records: bool
     """Whether there is a record for every offset outside of the gaps."""
 
 
 def check_batches(parts: Iterable[Buffer], start_offset: int, end_offset: int) -> CheckedBatches:
-    """Each part begins with a batch. Intact batches before and after the offsets are left out."""
+    """Returns the intact batches between two offsets, and the gaps that damaged batches leave.
+
+    Each part must begin with a batch. Batches outside the offsets are left out.
+    """
     kept: list[Buffer] = []
     gaps: list[Gap] = []
     next_offset, is_after_damage, has_all = start_offset, False, True

@@ -30,7 +30,7 @@ class Brokers:
         self._peers: dict[int, tuple[Endpoint, Peer]] = {}
 
     async def call(self, broker_id: int, call: Call) -> Reply:
-        """Raises BackupError."""
+        """Sends a call to a broker and returns its reply. Raises BackupError if the call fails."""
         if broker_id == self._context.config.node_id:
             reply = await self._handle_here(call)
         else:
@@ -75,7 +75,9 @@ class Brokers:
 
 
 async def gather(work: Mapping[int, Awaitable[T]]) -> dict[int, T]:
-    """Returns the results by broker. After a failure it still waits for the others, and then raises the first."""
+    """Awaits one task per broker, and returns the results by broker id. If any fail, it waits for all and then raises
+    the first error.
+    """
     results = await asyncio.gather(*work.values(), return_exceptions=True)
     by_broker = {}
     for broker_id, result in zip(work, results, strict=True):

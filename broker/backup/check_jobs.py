@@ -40,9 +40,11 @@ from storage.remote.segment_metadata import RemoteSegment, decode_event
 
 READ_OBJECTS: Final = 64
 READ_SEGMENTS: Final = 16
-"""A check reads at most so many back, within its budget of bytes. It lists the rest."""
+"""The maximum number of remote segments that a check samples. For the others it only checks that they exist."""
 LOG_BYTES_PER_INDEX_BYTE: Final = 200
-"""Of a remote segment, a check reads the indexes. By default they have at most 20 bytes for 4 KiB of records."""
+"""The ratio used to estimate the size of a remote segment's indexes, which a check reads. By default, indexes take at
+most 20 bytes per 4 KiB of records.
+"""
 REPORTED_SEGMENTS: Final = 1000
 
 
@@ -54,15 +56,15 @@ class Findings:
     lost_keys: set[str] = field(default_factory=set)
     damaged_ranges: set[Range] = field(default_factory=set)
     oldest: PointHeader | None = None
-    """If the oldest points are gone: the first one that can be restored."""
+    """The first point that can still be restored, if older points have disappeared from the store."""
     unread_objects: set[str] = field(default_factory=set)
     """The objects that the current pass has yet to read back."""
     data_usage: ReadUsage = field(default_factory=ReadUsage)
     index_usage: ReadUsage = field(default_factory=ReadUsage)
     damaged_objects: tuple[str, ...] = ()
-    """The objects with a damaged range. A check that does not get to the data keeps those of the one before."""
+    """The keys of the objects with a damaged range. A check that ends before reading data keeps the previous list."""
     tiered_logs: bytes = b""
-    """For `check_remote_segments`. It is encoded, so that the node's event loop does not have to."""
+    """The pickled input for `check_remote_segments`. The I/O process pickles it, to spare the node's event loop."""
 
     def note(self, problem: object) -> None:
         self.problem = self.problem or str(problem)
@@ -84,7 +86,7 @@ class CheckPoint:
     unread_objects: set[str]
     damaged_objects: tuple[str, ...]
     seed: float | None
-    """It chooses the other objects to read back. With None, no others are."""
+    """The random seed for sampling objects to read back. With None, only objects known to be damaged are read."""
     budget_bytes: int
 
     def run(self, store: ObjectStore, files: Sequence[File]) -> Findings:
@@ -145,7 +147,7 @@ class CheckPoint:
 
 
 def _read(store: ObjectStore, ranges: Iterable[Range], found: Findings) -> Iterator[tuple[Range, memoryview]]:
-    """Yields the intact ranges with their bytes, and notes the others."""
+    """Reads ranges from the store and yields each intact one with its bytes. Damaged ranges are added to `found`."""
     ordered = sorted(ranges, key=attrgetter("key", "position"))
     for (key, _), group in groupby(ordered, lambda each: (each.key, each.position // RANGE_BYTES_MAX)):
         near = list(group)
@@ -183,9 +185,10 @@ def check_remote_segments(
     seed: float | None,
     budget_bytes: int,
 ) -> tuple[str, tuple[Uuid, ...], ReadUsage]:
-    """Runs on the store of tiered storage.
+    """Checks that tiered storage has the remote segments that a restore needs. `store` is the tiered store.
 
-    Returns the first problem; the damaged copies, replaced ones last; and the bytes of indexes.
+    Returns the first problem, the ids of the damaged segments (those that have been replaced come last), and how many
+    bytes of indexes were read.
     """
     backups, events = pickle.loads(tiered_logs)
     state = RemoteLogState()
@@ -231,7 +234,9 @@ def _choose_segments(
 def _needed_segments(
     remote: RemotePartition, backup: PartitionBackup, offset: int
 ) -> Iterator[tuple[int, RemoteSegment | None]]:
-    """Yields the tiered offsets from this one on at which a restore needs a segment, each with that segment."""
+    """Yields each remote segment that a restore needs from `offset` on, as a pair of an offset and the segment that
+    holds it. The segment is None if it is missing.
+    """
     if offset < backup.tiered_end_offset:
         segment = last = last_remote_segment(remote, backup.tiered_end_offset - 1, backup.end_offset)
         yield backup.tiered_end_offset - 1, last

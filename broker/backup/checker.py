@@ -61,7 +61,9 @@ class Checker:
         writer.on_loss = self._on_loss
 
     def _tiered_store_now(self) -> tuple[int, str | None]:
-        """The result changes when the tiered store is found to be another one, is back, or is accepted."""
+        """Returns a value that changes when the tiered store is replaced, comes back, or is accepted by the
+        operator.
+        """
         safeguards, config = self._context.replicas.safeguards, self._context.image().configs.of_cluster()
         return safeguards.count(Reason.TIERED_STORE_REPLACED), config.get("barnabas.tiered.accept.store")
 
@@ -109,7 +111,9 @@ class Checker:
         return found, CheckResult(found.problem, "", found.damaged_objects, segments)
 
     async def finish(self, timeout_s: float) -> None:
-        """Takes the result of a check, if it comes in time. It must not be called while a point is being made."""
+        """Waits up to `timeout_s` for the running check, and applies its result. Must not be called while a backup
+        point is being made.
+        """
         if self._running is None:
             return
         task, header, begun = self._running
@@ -141,7 +145,10 @@ class Checker:
                 self.proven, self.proven_point = begun, header.number
 
     async def check_final_point(self, header: PointHeader) -> None:
-        """A stop has little time, so this reads intact objects back only after a failed check. Raises StoreError."""
+        """Checks the point written at shutdown. Raises StoreError.
+
+        Time is short, so objects that are not known to be damaged are read back only if the previous check failed.
+        """
         self._take(*await self._check(header, self._seed if self.result.failure else None))
 
     def _take(self, found: Findings, result: CheckResult) -> None:
@@ -166,7 +173,9 @@ class Checker:
         self.drop_proof()
 
     def drop_proof(self) -> None:
-        """Ends the running check too, because the latest point is not like the one that it reads."""
+        """Marks the backup as unchecked, and makes a new check due. A running check is cancelled, because it reads an
+        outdated point.
+        """
         if self._running is not None and not (task := self._running[0]).cancel() and not task.cancelled():
             task.exception()  # Otherwise asyncio logs it.
         self.proven_point, self._running, self._due_s = 0, None, 0.0

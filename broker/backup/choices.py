@@ -1,4 +1,5 @@
-"""Tells whether the backup has the side that was chosen after replicas had different records. Pure.
+"""Tells whether the backup holds the records of the replica that was chosen after a partition's replicas were found to
+differ. Pure.
 
 Two sides can have the same leader epochs, so the comparison in planning.py does not tell them apart. Instead, brokers
 store the epoch of the chosen leader, and report it with each cut. A partition whose backup has a lower `chosen_epoch`
@@ -18,13 +19,13 @@ from storage.backup.state import BackupState
 
 
 def list_backed_up(choices: Choices, latest: BackupState | None) -> Choices:
-    """Returns the choice whose records the point has, for each of these partitions."""
+    """Returns, for each partition in `choices`, the choice of replica that the latest backup point reflects."""
     known = {} if latest is None else latest.partitions
     return tuple(Choice(*each.key, known[each.key].chosen_epoch) for each in choices if each.key in known)
 
 
 def describe_pending(choices: Choices, backed_up: Choices, topics: TopicsImage) -> str:
-    """Returns an empty string if the backup has the records of all the choices."""
+    """Describes the partitions whose chosen replica is not backed up yet. Returns an empty string if there are none."""
     epochs = {each.key: each.leader_epoch for each in backed_up}
     names = [
         f"{topics.by_id[each.topic_id].name}-{each.partition}"

@@ -29,15 +29,18 @@ BYTES_PER_NEW_BYTE: Final = 2
 
 
 def budget_for(new_bytes: int) -> int:
-    """Returns how much a point may upload again, given the bytes that producers add in an interval. A fixed amount
-    would fall behind fast producers."""
+    """Returns how many bytes a point may upload again for consolidation, given the bytes produced per interval. A fixed
+    amount would fall behind fast producers.
+    """
     return BYTES_PER_POINT + BYTES_PER_NEW_BYTE * new_bytes
 
 
 def begin_consolidation(
     partitions: Mapping[PartitionKey, PartitionBackup], object_sizes: Mapping[str, int]
 ) -> Generator[None, None, RewritePass]:
-    """It yields wherever it can be interrupted."""
+    """Returns a pass that joins small ranges and moves ranges out of tiny or mostly unused objects. Yields to allow
+    time slicing.
+    """
     live: Counter[str] = Counter()
     for partition in partitions.values():
         for each in partition.ranges:
@@ -52,7 +55,9 @@ def begin_consolidation(
 
 
 def _groups(ranges: Sequence[Range]) -> Iterator[list[Range]]:
-    """Yields runs of ranges that are worth joining, and the other ranges alone. Everything is in reverse order."""
+    """Groups adjacent ranges that are worth joining; any other range forms a group of its own. Groups and their ranges
+    come newest first.
+    """
     group: list[Range] = []
     size = 0
     for each in reversed(ranges):

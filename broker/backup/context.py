@@ -36,14 +36,16 @@ class BackupContext:
     store: BackupStore
     known_store: KnownStoreFile
     tiered: StoreSettings | None
-    """Those of tiered storage, if it is enabled."""
+    """The settings of the tiered store; None if tiered storage is disabled."""
     replicas: ReplicaManager
     choices: Callable[[], Choices]
     image: Callable[[], MetadataImage]
     refresh_metadata: Callable[[], Awaitable[bool]]
-    """Commits a metadata record and waits for it, so that `image` is newer than the call. False means a timeout."""
+    """Brings `image` up to date, by committing a metadata record and waiting for it. Returns False on a timeout."""
     metadata_batch_at: Callable[[int], Awaitable[tuple[int, int] | None]]
-    """Returns the epoch and timestamp of the committed metadata batch with an offset; None unless it is intact."""
+    """Returns the epoch and timestamp of the committed metadata batch at an offset; None if it is missing or
+    damaged.
+    """
     metadata_start_offset: Callable[[], int]
     connect: Callable[[Endpoint], Peer]
 

@@ -46,9 +46,9 @@ from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
 from storage.backup.points import BrokerSettings, PartitionBackup, PartitionKey
 
 PAUSE_MS: Final = 50
-"""The limit of a pause. It doubles while it is too short for the cluster."""
+"""The initial time limit for pausing the high watermarks during a cut. It doubles if brokers respond too slowly."""
 STALE_INTERVALS: Final = 2
-"""How long partitions must be stale before an incomplete point is written."""
+"""How many backup intervals to wait for partitions without a reporting leader, before writing an incomplete point."""
 
 
 class Cut(NamedTuple):
@@ -71,13 +71,13 @@ class Coordinator:
         self._brokers = brokers
         self._writer = writer
         self.current: Instant | None = None
-        """The backup has everything that was committed then."""
+        """The latest time at which the backup is known to have had all committed records."""
         self._digests: dict[int, bytes] = {}
-        """The brokers' digests at the last cut that the backup has."""
+        """The digest of each broker's log positions at the last cut that was backed up, by broker id."""
         self._members: list[Uuid] = []
         """The incarnations of the unfenced brokers at the last poll."""
         self._settings: list[BrokerSettings] = []
-        """Their settings at that poll."""
+        """The settings that the unfenced brokers reported at the last poll."""
         self._pause_ms = PAUSE_MS
         self._stale_since_s: float | None = None
         """When the current wait for stale partitions began; None if there is none."""
@@ -88,10 +88,12 @@ class Coordinator:
         self._maintenance = Maintenance(writer.erasure)
         self.checker = Checker(context, writer, self._maintenance, known)
         self.gaps = self.stale = ""
-        """They describe the offsets and the partitions that the latest point lacks."""
+        """Descriptions of what the latest point lacks: damaged offsets (`gaps`), and unreported partitions
+        (`stale`).
+        """
         self._choices: Choices = ()
         self.backed_up_choices: Choices | None = None
-        """None until the brokers have been asked."""
+        """The choices between differing replicas that the latest point reflects; None until the brokers are polled."""
         self.rejected = ""
         """Describes the partitions whose chosen records the latest point may lack."""
         self.has_succeeded = False
@@ -148,7 +150,9 @@ class Coordinator:
         self.rejected = describe_pending(self._choices, self.backed_up_choices, self._context.image().topics)
 
     async def _read_age(self) -> None:
-        """The next complete point may take long, and an operator who considers a restore needs the age meanwhile."""
+        """Reads from the store how old the backup is. The next complete point may take long, and an operator who
+        considers a restore needs the age meanwhile.
+        """
         await self._writer.sync()
         if (latest := self._writer.latest) is not None:
             self.expiry.found_ms = min(self.expiry.found_ms, latest.header.time_ms)
@@ -166,7 +170,11 @@ class Coordinator:
         return is_rewriting or writer.draft.needs_full or writer.is_proof_deleted or bool(self.rejected)
 
     async def _finds_other_writer(self, now: Instant) -> bool:
-        """A busy cluster notices a restore by the conditional write of its next point, but an idle one writes none."""
+        """Checks periodically whether another writer has added a point, or the store was replaced.
+
+        A busy cluster notices that when the conditional write of its next point fails, but an idle cluster writes no
+        points.
+        """
         if now.monotonic_s - self._listed_s >= self._context.poll_period_s:
             if not await self._context.store.call(is_latest, self._writer.backup_id, self._writer.next_number - 1):
                 self._writer.doubt()
@@ -236,7 +244,9 @@ class Coordinator:
         self.gaps, self.stale = gaps, _describe_stale(positions.stale, image) if positions.stale else ""
 
     def _measure_rate(self, cut: Cut) -> None:
-        """A point that was slow has more records, and must not make the next one slower still."""
+        """Updates the estimate of bytes produced per backup interval. It is scaled by the elapsed time, because a slow
+        point collects more records, and must not make the next point slower still.
+        """
         draft, interval_s = self._writer.draft, self._context.interval_s
         if self._last_cut_s is not None:
             elapsed_s = max(cut.time.monotonic_s - self._last_cut_s, interval_s)
@@ -244,7 +254,9 @@ class Coordinator:
         self._last_cut_s, draft.new_bytes = cut.time.monotonic_s, 0
 
     async def _check_positions(self, cut: Cut, image: MetadataImage, basis: _Basis | None) -> set[PartitionKey] | None:
-        """Returns the partitions whose positions have changed; None if the attempt must go through all partitions."""
+        """Validates the log positions that the brokers reported for a cut. Returns the partitions whose positions have
+        changed, or None if all partitions must be processed.
+        """
         writer, positions = self._writer, self._positions
         changed = await compute_in_slices(positions.receive(cut.replies), self._clock)
         has_basis = basis is not None and basis.draft is writer.draft and basis.topics is image.topics
@@ -269,7 +281,9 @@ class Coordinator:
         return partitions
 
     def _keep_unlisted_records(self, image: MetadataImage) -> Generator[None, None, None]:
-        """While the list of remote segments is stale, the point must not rely on new segments."""
+        """Keeps newly tiered records in the backup while `__remote_log_metadata` is not backed up to the cut, because a
+        restore would not find their remote segments.
+        """
         positions = self._positions
         topic = image.topics.by_name.get(REMOTE_LOG_METADATA_TOPIC)
         if topic is not None and any(topic_id == topic.id for topic_id, _ in positions.stale):
@@ -278,7 +292,7 @@ class Coordinator:
                 yield
 
     def _wait_for_leaders(self, stale: list[PartitionKey], image: MetadataImage) -> None:
-        """Raises RetryError unless there are no stale partitions, or there have been some for a while."""
+        """Raises RetryError while some partitions have no reporting leader, until `STALE_INTERVALS` have passed."""
         now_s, latest = self._clock.monotonic(), self._writer.latest
         # Once this coordinator's points are incomplete, waiting again would only delay the other partitions.
         if not stale or (latest is not None and self._has_written and latest.header.stale):
@@ -314,7 +328,9 @@ class Coordinator:
         return await compute_in_slices(maintenance.plan(draft, self._positions.valid, self._new_bytes), self._clock)
 
     def _is_erasure_due(self, now: Instant) -> bool:
-        """The first cut shows which logs compaction has changed."""
+        """Whether to start erasing deleted records from the store. Never before the first cut, which shows the logs
+        that compaction has changed.
+        """
         is_due = self._writer.erasure.is_due(now.wall_ms, self._context.config.barnabas_backup_window_ms)
         return is_due and self._last_cut_s is not None and not self._maintenance.is_erasing
 
@@ -330,8 +346,9 @@ class Coordinator:
     async def _differs(
         self, partitions: Mapping[PartitionKey, PartitionBackup], only: list[PartitionKey] | None, image: MetadataImage
     ) -> bool:
-        """New leader epochs alone make no point. So a copy of an idle cluster does not take the backup over just by
-        starting."""
+        """Whether anything has changed that justifies a new point. New leader epochs alone do not, so that a copy of an
+        idle cluster does not take the backup over just by starting.
+        """
         latest = self._writer.latest
         if latest is None or self._writer.draft.needs_full or self._writer.is_proof_deleted:
             return True

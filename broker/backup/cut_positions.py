@@ -1,4 +1,4 @@
-"""The positions that the brokers have reported for a cut, and which of them count. Pure."""
+"""Collects the log positions that the brokers report for a cut, and decides which are valid. Pure."""
 
 from __future__ import annotations
 
@@ -11,20 +11,20 @@ from storage.backup.points import PartitionBackup, PartitionKey
 
 
 class CutPositions:
-    """Its long methods yield wherever they can be interrupted."""
+    """The log positions that all brokers reported for a cut. Long methods are generators, to allow time slicing."""
 
     def __init__(self) -> None:
         self.digests: dict[int, bytes] = {}
-        """Those of the reports. A broker that still has the same sends only its changes."""
+        """The digest of each broker's last report. A broker that still has this digest sends only its changes."""
         self._reported: dict[int, dict[PartitionKey, Position]] = {}
         self.valid: dict[PartitionKey, Position] = {}
         self.leaders: dict[PartitionKey, int] = {}
         self.others: list[PartitionKey] = []
         self.stale: list[PartitionKey] = []
-        """The others, without those that are known to have no further records."""
+        """The partitions without a valid position that may have records which the backup lacks."""
 
     def receive(self, replies: Mapping[int, Reply]) -> Generator[None, None, set[PartitionKey]]:
-        """Returns the partitions for which some broker's report has changed."""
+        """Stores the brokers' reports, and returns the partitions for which a report has changed."""
         before, self._reported, self.digests = self._reported, {}, {}
         changed: set[PartitionKey] = set()
         for broker_id, reply in replies.items():
@@ -43,7 +43,9 @@ class CutPositions:
         return changed
 
     def check_all(self, topics: TopicsImage, known: Mapping[PartitionKey, PartitionBackup]) -> Iterator[None]:
-        """`known` are the partitions of the latest point."""
+        """Sorts all partitions into those with a valid position and those without. `known` holds the partitions of the
+        latest point.
+        """
         reported = self._reported
         self.valid, self.leaders, self.others, self.stale = {}, {}, [], []
         for topic, index, registration in topics.partitions():
@@ -62,8 +64,10 @@ class CutPositions:
             yield
 
     def check_changed(self, changed: Iterable[PartitionKey]) -> Generator[None, None, bool]:
-        """Does the same as `check_all` for unchanged topics, if all partitions had valid positions and still have.
-        Otherwise it returns False, and `check_all` must follow."""
+        """Validates only the changed positions, as a shortcut for `check_all` while the topics are unchanged.
+
+        Returns False if any partition lacked or lacks a valid position. The caller must then run `check_all`.
+        """
         if self.others:
             return False
         for key in changed:

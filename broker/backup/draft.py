@@ -15,34 +15,37 @@ from storage.backup.state import BackupState
 
 
 class Draft:
-    """Its long methods yield wherever they can be interrupted."""
+    """The next backup point, while it is being built. Long methods are generators, to allow time slicing."""
 
     def __init__(self, latest: BackupState | None, previous: Draft | None = None) -> None:
         self.partitions: dict[PartitionKey, PartitionBackup] = {} if latest is None else dict(latest.partitions)
         self.object_sizes: dict[str, int] = {} if latest is None else dict(latest.object_sizes)
         self.unfinished: dict[PartitionKey, tuple[Position, Plan]] = {}
-        """The partitions that are not at the cut yet."""
+        """The position and upload plan of each partition that is not yet uploaded up to the cut."""
         self.positions: Mapping[PartitionKey, Position] = {}
         self.new_bytes = 0
-        """The size of the uploads that are not optional."""
+        """The number of bytes uploaded for new records, not counting ranges that were uploaded again."""
         self.needs_full = False
         self.oldest: PointHeader | None = None
-        """The point gives up all before this one."""
+        """If set, the oldest point to keep: writing this draft expires all earlier points."""
         self.lost_keys: set[str] = set()
-        """The point must not rely on these: its metadata object, or the first point of its generation."""
+        """The keys of lost objects that the new point must not refer to, such as the metadata object or the first point
+        of the generation.
+        """
         self._damaged_logs: dict[PartitionKey, int] = {} if previous is None else previous._damaged_logs
-        """The leader epochs of the compacted logs that must not replace their backups."""
+        """The leader epoch of each compacted log that is damaged on disk, and so must not replace its backup."""
         self._changed: set[PartitionKey] = set()
         """The partitions for which a plan has had any effect. All others are as in the latest point."""
         self._changed_before: set[PartitionKey] = set() if previous is None else previous._changed
 
     def list_unsettled(self) -> set[PartitionKey]:
-        """Returns the partitions that need a plan even at the same position. `planning.plan` is pure: once it has had
-        no effect on a partition, it has none until its arguments change."""
+        """Returns the partitions that must be planned again even if their position has not changed. `planning.plan` is
+        pure: once it has had no effect on a partition, it has none until its arguments change.
+        """
         return self._changed | self._changed_before
 
     def apply_choices(self, choices: Choices, positions: Mapping[PartitionKey, Position]) -> None:
-        """Makes the next plan upload the whole logs whose ranges may be of a rejected side (choices.py)."""
+        """Marks for a full upload the partitions whose backup may hold a rejected replica's records (choices.py)."""
         for choice in choices:
             key = choice.key
             old = self.partitions.get(key) or PartitionBackup(topic_id=choice.topic_id, partition=choice.partition)

@@ -22,15 +22,17 @@ Partitions = Mapping[PartitionKey, PartitionBackup]
 
 
 class Erasure:
-    """Its long methods yield wherever they can be interrupted."""
+    """Tracks which backup objects may still hold deleted records. Long methods are generators, to allow time
+    slicing.
+    """
 
     def __init__(self) -> None:
         self.deleted_through = 0
         """The number of the newest object that may hold a record which was deleted since the last pass began."""
         self.in_progress = 0
-        """The same for the pass that has not ended yet."""
+        """The number of the newest object that may hold deleted records which the running pass erases."""
         self.erased_ms = 0
-        """When the last pass that has ended began."""
+        """The start time of the last completed erasure pass."""
         self.cleaned: dict[PartitionKey, int] = {}
         """The compacted logs that differed from their backups at the last cut, with their clean offsets."""
 
@@ -45,8 +47,12 @@ class Erasure:
         number: int,
         only: Collection[PartitionKey] | None = None,
     ) -> Generator[None, None, None]:
-        """Compares the latest point with the partitions at the cut for the point with this number. Those that are not
-        in `only` must be as in the latest point, and have the position of the last call."""
+        """Records which objects hold records that were deleted between the latest point (`before`) and the cut for
+        point `number` (`after`).
+
+        Partitions that are not in `only` must be unchanged since the latest point, and have the same position as in the
+        previous call.
+        """
         cleaned = {}
         for key in before if only is None else only:
             self.note(_deleted_through(before[key], after.get(key), number))
@@ -67,7 +73,9 @@ class Erasure:
         self.deleted_through = max(self.deleted_through, number)
 
     def find_objects(self, partitions: Partitions, object_sizes: Mapping[str, int]) -> Generator[None, None, set[str]]:
-        """Returns the live objects that may hold the deleted records of `in_progress`."""
+        """Returns the keys of the objects, still in use, that may hold deleted records which the running pass
+        erases.
+        """
         found: set[str] = set()
         live: Counter[str] = Counter()
         for key, partition in partitions.items():

@@ -36,7 +36,7 @@ class Expiry:
         self.extra_due_s = math.inf
         self._room_due_s = 0.0
         self.needs_room = False
-        """Whether `make_room` must succeed before the next point."""
+        """Whether the store is full, so that `make_room` must succeed before the next point is written."""
         self._planned = 0
         self._deletion: asyncio.Task[None] | None = None
         self._deletion_problem: str | None = None
@@ -46,7 +46,9 @@ class Expiry:
         return self._clock.monotonic() >= min(self.due_s, self.extra_due_s)
 
     def _window_start_ms(self) -> int:
-        """A clock that is ahead at the start looks like a long downtime. So downtime counts only after a while."""
+        """Returns the start time of the backup's retention window. Downtime counts only after the node has run for a
+        while, because a clock that is ahead at startup looks like a long downtime.
+        """
         context, running_s = self._context, self._clock.monotonic() - self._started_s
         now_ms = min(context.point_clock.wall_ms(), context.replicas.retention_clock.wall_ms())
         if running_s < min(TRUSTED_AFTER_S, context.window_s):
@@ -54,7 +56,9 @@ class Expiry:
         return now_ms - context.config.barnabas_backup_window_ms
 
     async def plan(self) -> None:
-        """Makes the next point give up those that have left the window. Raises StoreError."""
+        """Finds the points that have left the retention window, and makes the next point expire them. Raises
+        StoreError.
+        """
         writer, now_s = self._writer, self._clock.monotonic()
         if writer.latest is not None and (self._deletion is None or self._deletion.done()):
             header = writer.dated(writer.latest.header, self._context.point_clock.wall_ms())
@@ -83,7 +87,7 @@ class Expiry:
         self.needs_room |= self._clock.monotonic() >= self._room_due_s
 
     async def make_room(self, latest: PointHeader) -> None:
-        """Raises StoreFullError while the store has no room to record the expiry."""
+        """Deletes expired points from a full store. Raises StoreFullError if even the expiry cannot be recorded."""
         await self._delete(latest, is_store_full=True)
         self.needs_room, self._room_due_s = False, self._clock.monotonic() + self._context.poll_period_s
 

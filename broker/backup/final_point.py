@@ -37,11 +37,13 @@ from storage.remote.errors import DamagedCopyError, StoreAccessError, StoreError
 NO_LEADER_EPOCH: Final = -1
 RETRY_S: Final = 0.1
 REPAIRS_MAX: Final = 2
-"""A check finds lost data only once the points are repaired."""
+"""The maximum number of repair rounds at shutdown. Two are needed: a check finds lost data only after damaged points
+have been repaired.
+"""
 
 
 async def finish_backup(context: BackupContext, writer: PointWriter, uploader: Uploader, known: CheckResult) -> Verdict:
-    """Returns the state in which this broker leaves its part of the backup."""
+    """Writes, checks and if necessary repairs this broker's final point at shutdown. Returns the backup's state."""
     maintenance = Maintenance(writer.erasure)
     checker = Checker(context, writer, maintenance, known)
     failure: Verdict | None = None
@@ -78,7 +80,7 @@ async def finish_backup(context: BackupContext, writer: PointWriter, uploader: U
 async def _write_final_point(
     context: BackupContext, writer: PointWriter, uploader: Uploader, repair: Maintenance | None
 ) -> None:
-    """Makes one attempt. Raises BackupError or StoreError."""
+    """Makes one attempt to write this broker's final backup point. Raises BackupError or StoreError."""
     # The quorum may be gone already, so this broker's image has to do.
     await writer.sync(refresh_metadata=False)
     await writer.prepare_store()
@@ -136,7 +138,9 @@ def _has_other_brokers(context: BackupContext, image: MetadataImage) -> bool:
 def _snapshots(
     context: BackupContext, image: MetadataImage, known: Mapping[PartitionKey, PartitionBackup], *, is_repair: bool
 ) -> tuple[dict[PartitionKey, LogSnapshot], dict[PartitionKey, LogSnapshot]]:
-    """Returns the logs that are final here, and the others that have committed records that the backup lacks."""
+    """Returns two sets of log snapshots for the final point: the logs that no other broker has taken over, and the
+    other logs that have committed records which the backup lacks.
+    """
     final, others, node_id = {}, {}, context.config.node_id
     for replica in context.replicas:
         key, log = (replica.topic_id, replica.topic_partition.partition), replica.log

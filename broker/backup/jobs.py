@@ -50,7 +50,10 @@ DELETIONS_PER_CHECK: Final = 100
 
 
 class RangeSource(msgspec.Struct, frozen=True, gc=False):
-    """The event loop pickles thousands of these at once, which takes longer for a named tuple."""
+    """An offset range to upload, and where its bytes are in the segment files.
+
+    The event loop pickles thousands of these at once, which would take longer for a named tuple.
+    """
 
     start_offset: int
     end_offset: int
@@ -60,7 +63,7 @@ class RangeSource(msgspec.Struct, frozen=True, gc=False):
 
 class UploadedRange(msgspec.Struct, frozen=True, gc=False):
     entry: tuple[int, int, int] | None
-    """The position, size and checksum; None if no batch is intact."""
+    """The range's position, size and checksum in the uploaded object; None if it has no intact batch."""
     gaps: list[Gap]
     has_all_records: bool
 
@@ -71,7 +74,7 @@ class UploadedObject(NamedTuple):
 
 
 class UploadRanges(NamedTuple):
-    """Uploads the intact batches of the ranges."""
+    """A job that uploads the intact batches of several offset ranges as one object."""
 
     key: str
     sources: list[RangeSource]
@@ -97,7 +100,7 @@ class UploadRanges(NamedTuple):
 
 
 class FunctionJob(NamedTuple, Generic[T]):
-    """Calls a function of a module with the store."""
+    """A job that calls a module-level function, with the store as its first argument."""
 
     function: Callable[..., T]
     arguments: tuple[object, ...]
@@ -110,7 +113,7 @@ class FunctionJob(NamedTuple, Generic[T]):
 
 
 class BackupJob(NamedTuple, Generic[T]):
-    """Runs a job on the plain objects of a backup, so encryption takes no time of the node's own process."""
+    """A job that runs another job on the decrypted view of a backup, so that encryption happens in the I/O process."""
 
     secret: BackupSecret | None
     job: StoreJob[T]
@@ -131,7 +134,9 @@ def confirm_store(store: ObjectStore, backup_id: Uuid) -> None:
 
 
 class GuardedJob(NamedTuple, Generic[T]):
-    """Runs a job in the store with this id. A volume may be mounted or unmounted at any time."""
+    """A job that checks the store's backup id before and after running another job, because a volume may be mounted or
+    unmounted at any time.
+    """
 
     backup_id: Uuid
     job: StoreJob[T]
@@ -168,7 +173,9 @@ def is_latest(store: ObjectStore, backup_id: Uuid, number: int) -> bool:
 
 
 def read_latest(store: ObjectStore, known: PointHeader | None) -> PointHeader | None:
-    """Returns `known` if its point is the latest one, even if that is damaged."""
+    """Returns the header of the store's latest point, or None if there is none. If that point is damaged but is the
+    `known` one, returns `known`.
+    """
     chain = Chain(store)
     number = max((known and chain.numbers(known.number - 1)) or chain.numbers(), default=0)
     try:
@@ -191,8 +198,11 @@ def read_time(store: ObjectStore, number: int, latest: PointHeader) -> int:
 
 
 def read_state(store: ObjectStore, header: PointHeader) -> tuple[bytes, str]:
-    """Returns the state as an encoded full point, which is much faster than pickling it. If it also returns a problem,
-    a point before this one is damaged, and the state is only a basis for the next point."""
+    """Reads the backup's state at a point. Returns the state and a description of any damage.
+
+    The state is encoded as a full point, which is much faster than pickling it. After damage, it is the state of an
+    earlier point, and serves only as a basis for the next point.
+    """
     try:
         return encode_point(full_point(Chain(store).state(header.number))), ""
     except UNREADABLE as error:
@@ -218,15 +228,18 @@ def _first_full_point(chain: Chain, numbers: Sequence[int]) -> Point | None:
 
 
 def oldest_after_loss(store: ObjectStore, latest: PointHeader) -> PointHeader | None:
-    """If the oldest points are gone, returns the first one that can be restored."""
+    """Returns the first point that can still be restored if the oldest points have disappeared; otherwise None."""
     present = sorted(each for each in Chain(store).numbers() if latest.oldest <= each <= latest.base)
     point = None if latest.oldest in present else _first_full_point(Chain(store), present)
     return None if point is None else point.header
 
 
 def compare_with_restored(store: ObjectStore, latest: PointHeader) -> tuple[PointHeader, set[Uuid]] | None:
-    """Returns the point that a node has restored by itself to begin the latest generation, and the ids of the topics
-    that have received records since. None if that generation began otherwise, or the point has expired."""
+    """Finds what has changed since the automatic restore that began the backup's latest generation.
+
+    Returns the restored point, and the ids of the topics that have received records since. Returns None if the
+    generation did not begin with an automatic restore, or the point has expired.
+    """
     chain, number = Chain(store), latest.generation_start - 1
     if number < latest.oldest or not chain.point(number + 1).header.is_automatic_restore:
         return None
@@ -236,7 +249,9 @@ def compare_with_restored(store: ObjectStore, latest: PointHeader) -> tuple[Poin
 
 
 def append_point(store: ObjectStore, backup_id: Uuid, number: int, data: bytes) -> None:
-    """A store that was reset to a snapshot keeps its id, so it must also have the point before."""
+    """Appends an encoded point, after checking the store's id and that the previous point exists. The id alone would
+    not reveal a store that was reset to a snapshot.
+    """
     confirm_store(store, backup_id)
     try:
         if number > FIRST_NUMBER:
@@ -249,7 +264,7 @@ def append_point(store: ObjectStore, backup_id: Uuid, number: int, data: bytes) 
 
 
 def find_oldest(store: ObjectStore, latest: PointHeader, since_ms: int) -> PointHeader:
-    """Returns the header of the full point from which on a restore to any time since `since_ms` is possible."""
+    """Returns the header of the oldest full point that must be kept to allow a restore to any time since `since_ms`."""
     if (present := oldest_after_loss(store, latest)) is not None:
         latest = replace(latest, oldest=present.number)
     chain = Chain(store)
@@ -281,7 +296,9 @@ def _delete(store: ObjectStore, backup_id: Uuid, numbers: range, live: set[str])
 
 
 def expire_in_full_store(store: ObjectStore, backup_id: Uuid, latest: PointHeader, since_ms: int) -> int:
-    """Gives up the expired points by repeating the latest one, which needs no upload. Returns as `delete_expired`."""
+    """Expires old points in a full store, by writing a copy of the latest point, which needs no data upload. Returns
+    the number of deleted objects.
+    """
     chain, number = Chain(store), latest.number + 1
     is_only_one_needed = latest.is_complete and latest.time_ms <= since_ms and latest.oldest < latest.number
     oldest = number if is_only_one_needed else find_oldest(store, latest, since_ms).number

@@ -22,7 +22,7 @@ from storage.segment import Segment
 
 
 class Piece(NamedTuple):
-    """The batches of one segment from the end of the previous piece up to `end_offset`."""
+    """A byte range of a segment file that holds whole batches, from the previous piece's end up to `end_offset`."""
 
     end_offset: int
     file: File
@@ -31,7 +31,8 @@ class Piece(NamedTuple):
 
 
 class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
-    """The segments are those of the cut: later compaction may remove records in favour of ones after the cut.
+    """A log's offsets and segments at a cut. The segments are kept because later compaction may remove records in
+    favour of records after the cut.
 
     A cut takes them in a single loop iteration, so `of` only copies references. A snapshot serves later cuts too while
     all its fields are still those of the log (position_table.py), so `position` must depend on nothing else.
@@ -48,7 +49,7 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
     config: LogConfig
     first_dirty_offset: int | None
     log_end_offset: int
-    """The size of the last segment changes only with this, or with `truncations`."""
+    """The log end offset at the cut. The last segment's size changes only if this or `truncations` does."""
 
     @classmethod
     def of(cls, replica: Replica, leader_epoch: int, end_offset: int) -> LogSnapshot:
@@ -85,7 +86,7 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
         return Position(self.key, self.leader_epoch, *offsets, size, committed, local_start if tiered_end >= 0 else -1)
 
     def _bytes_before(self, offset: int) -> int:
-        """Raises BlockingIOError instead of waiting for the disk."""
+        """Returns the size of the batches before an offset. Raises BlockingIOError instead of waiting for the disk."""
         number = floor_of(self.segments, offset)
         segment, size = self.segments[number], sum(each.size for each in self.segments[:number])
         if offset <= segment.base_offset:
@@ -94,7 +95,9 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def is_valid(self) -> bool:
-        """Whether all that was read from the segments until now is as it was at the cut."""
+        """Whether the snapshot can still be trusted: the log has not been truncated, replaced or stopped since the
+        cut.
+        """
         return self.log is self.replica.log and self.log.truncations == self.truncations and not self.replica.is_stopped
 
     def epoch_at(self, offset: int) -> int:
@@ -102,15 +105,18 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
         return -1 if epoch is None else epoch
 
     def divergence(self, last_offset: int, last_epoch: int) -> int:
-        """Compares the log with a backup that ends with this offset and epoch. Returns -1 if the log continues it, and
-        otherwise an offset from which on they differ."""
+        """Compares the log with a backup that ends at `last_offset` in `last_epoch`. Returns -1 if the log continues
+        it, and otherwise an offset from which on they differ.
+        """
         end_offset = self.end_offset
         if last_offset < end_offset and self.epoch_at(last_offset) == last_epoch:
             return -1
         return max(min(self.log.end_offset_for_epoch(last_epoch).offset, last_offset, end_offset), 0)
 
     def lost_ranges(self, start_offset: int, end_offset: int) -> list[Gap]:
-        """Returns the holes that have no bytes, and would look like the work of compaction."""
+        """Returns the offset ranges that the log has lost without leaving damaged bytes. They would otherwise be
+        mistaken for the result of compaction.
+        """
         return [
             Gap(max(hole.start_offset, start_offset), min(hole.end_offset, end_offset))
             for segment in self.segments
@@ -119,7 +125,9 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
         ]
 
     def pieces(self, start_offset: int, end_offset: int) -> Iterator[Piece]:
-        """Yields pieces of whole batches, none of them empty. It blocks, and raises OSError."""
+        """Yields the file ranges that hold the batches between two offsets. Blocks on the disk, and may raise
+        OSError.
+        """
         segments = self.segments
         for number in range(floor_of(segments, start_offset), len(segments)):
             segment = segments[number]
@@ -156,7 +164,7 @@ def _end_of(segment: Segment, offset: int) -> int:
 
 
 def _split_of(segment: Segment, position: int, end: int) -> BatchLocation | None:
-    """Returns the batch with which the next piece begins."""
+    """Returns the batch at which to split a segment's bytes that exceed `RANGE_BYTES_MAX`; None for no split."""
     at = position + RANGE_BYTES_MAX
     while at < end and (offset := segment.offset_index.upper_bound_offset(at)) is not None:
         at = max(at, segment.offset_index.lookup(offset))

@@ -15,13 +15,13 @@ from storage.backup.points import POINTS, PartitionKey, Range
 
 REPAIR_BYTES_PER_POINT: Final = 1 << 30
 ERASURE_ROUNDS: Final = 3
-"""A span can fail for an ordinary reason, such as the deletion of a segment."""
+"""How often an erasure tries to rewrite a range. An upload can fail for ordinary reasons, such as a deleted segment."""
 
 logger = logging.getLogger(__name__)
 
 
 class Maintenance:
-    """Its long methods yield wherever they can be interrupted."""
+    """Runs the repair, consolidation and erasure passes. Long methods are generators, to allow time slicing."""
 
     def __init__(self, erasure: Erasure) -> None:
         self._erasure = erasure
@@ -68,7 +68,9 @@ class Maintenance:
     def plan(
         self, draft: Draft, positions: Mapping[PartitionKey, Position], new_bytes: int
     ) -> Generator[None, None, dict[PartitionKey, list[Span]]]:
-        """`new_bytes` is what producers add in an interval."""
+        """Returns the spans that the next point uploads again, by partition. `new_bytes` is the number of bytes
+        produced per backup interval.
+        """
         logs, budget = Logs(draft.partitions, positions, self._erasure.cleaned), budget_for(new_bytes)
         chosen: dict[PartitionKey, list[Span]] = {}
         passes = (self._repair, REPAIR_BYTES_PER_POINT), (self._consolidation, budget), (self._erasing, budget)

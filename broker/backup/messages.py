@@ -24,13 +24,13 @@ class Position(msgspec.Struct, frozen=True, array_like=True, gc=False):
     log_start_offset: int
     end_offset: int
     tiered_end_offset: int = -1
-    """-1 unless the log is tiered."""
+    """The end of the offsets that are in tiered storage; -1 if the log is not tiered."""
     clean_offset: int = -1
-    """-1 unless the log is compacted. Otherwise this broker has compacted it up to here."""
+    """The offset up to which this broker has compacted the log; -1 if the log is not compacted."""
     compacted_bytes: int = 0
     """The size of a compacted log."""
     committed_bytes: int = -1
-    """The size of its batches between the offsets; -1 if that is unknown."""
+    """The size of a compacted log's batches between its start and `end_offset`; -1 if unknown."""
     local_start_offset: int = -1
     """The first offset on the disk of a tiered log; -1 for other logs, and from an earlier release."""
 
@@ -40,24 +40,26 @@ class Position(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Span(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """Offsets to upload."""
+    """A range of a partition's offsets to upload."""
 
     start_offset: int
     end_offset: int
     is_divisible: bool = False
-    """Whether a first part is of use without the rest."""
+    """Whether a partial upload, from the start of the span, is worth keeping."""
     needs_all_records: bool = False
-    """Whether it is of no use if compaction has removed a record from it."""
+    """Whether the upload must be discarded if compaction has removed a record from the span."""
     is_optional: bool = False
     """Whether the backup has these offsets already."""
     size: int = -1
-    """Unless -1, it is of no use with another size."""
+    """The size in bytes that the span must have, or the upload is discarded; -1 for any size."""
     is_repair: bool = False
     """Whether the backup's copy is damaged, so that even one with gaps is better."""
 
 
 class Task(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The upload of one partition. It is done only if the log has `last_epoch` at `last_offset`, unless that is -1."""
+    """The spans to upload for one partition. Unless `last_offset` is -1, they are uploaded only if the log has
+    `last_epoch` at that offset, which shows that the log continues the backup.
+    """
 
     key: PartitionKey
     spans: tuple[Span, ...]
@@ -69,7 +71,7 @@ class Outcome(enum.IntEnum):
     DONE = 0
     UNFINISHED = 1
     COMPACTED = 2
-    """A span that needs all records lacks some, or one has another size than it must."""
+    """Compaction has changed the span: it lacks required records, or does not have the required size."""
 
 
 class SpanResult(msgspec.Struct, array_like=True):
@@ -83,7 +85,7 @@ class TaskResult(msgspec.Struct, array_like=True):
     key: PartitionKey
     spans: list[SpanResult]
     diverges_at: int = -1
-    """Unless -1, the log differs from the backup, from this offset on at the latest, and nothing was uploaded."""
+    """An offset from which the log differs from the backup, in which case nothing was uploaded; otherwise -1."""
 
 
 class Uploaded(msgspec.Struct):
@@ -109,14 +111,14 @@ class GetMetadataBatch(msgspec.Struct, frozen=True, tag=True):
 
     offset: int
     incarnation: Uuid
-    """That of the caller."""
+    """The caller's incarnation id."""
 
 
 class Poll(msgspec.Struct, frozen=True, tag=True):
-    """Asks for a digest of the broker's positions. An idle cluster gets no further."""
+    """Asks for a digest of the broker's log positions. If the cluster is idle, the coordinator then takes no cut."""
 
     url: str
-    """With the id of the secret, if there is one."""
+    """The coordinator's backup URL, followed by the id of the encryption secret if there is one."""
 
 
 class Pause(msgspec.Struct, frozen=True, tag=True):
@@ -127,15 +129,17 @@ class Pause(msgspec.Struct, frozen=True, tag=True):
 
 
 class Resume(msgspec.Struct, frozen=True, tag=True):
-    """Ends the pause, and asks for the positions."""
+    """Asks the broker to resume its high watermarks, and to report the positions that it recorded at `Pause`."""
 
     cut: Uuid
     known_digest: bytes = b""
-    """That of the broker's positions which the caller has."""
+    """The digest of this broker's positions as the caller last received them, so that only changes need be sent."""
 
 
 class Upload(msgspec.Struct, frozen=True, tag=True):
-    """Starts the upload for a cut and waits for it a while. It is repeated without tasks until the result is there."""
+    """Asks the broker to upload its records up to a cut. The reply waits only briefly, so the caller repeats the call
+    without tasks until it gets the result.
+    """
 
     cut: Uuid
     number: int
@@ -152,7 +156,7 @@ class Reply(msgspec.Struct, frozen=True, omit_defaults=True):
     status: BackupStatus | None = None
     digest: bytes = b""
     was_paused: bool = False
-    """Whether the pause lasted until `Resume`."""
+    """Whether the high watermarks were still paused when `Resume` arrived."""
     positions: list[Position] = []
     uploaded: Uploaded | None = None
     metadata_batch: tuple[int, int] | None = None
@@ -162,4 +166,6 @@ class Reply(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether `positions` and `removed` are the changes since `Resume.known_digest`. Earlier releases send all."""
     removed: list[PartitionKey] = []
     choices: Choices = ()
-    """In the replies to `Poll` and `Resume`."""
+    """The choices between differing replicas that the broker knows (choices.py). Set in replies to `Poll` and
+    `Resume`.
+    """

@@ -18,7 +18,9 @@ def encode_image(image: MetadataImage) -> bytes:
 
 
 class MetadataDigest:
-    """Leaders, in-sync replicas, broker epochs and producer ids do not count: an idle cluster changes them too."""
+    """Computes and caches a hash of the metadata that a restore uses. It ignores leaders, in-sync replicas, broker
+    epochs and producer ids, because these change in an idle cluster too.
+    """
 
     def __init__(self, executor: Executor) -> None:
         self._executor = executor

@@ -42,11 +42,13 @@ logger = logging.getLogger(__name__)
 
 
 class OtherClusterError(FencedError):
-    """The backup is that of an unrelated cluster."""
+    """The backup belongs to an unrelated cluster."""
 
 
 class UnprovenOwnerError(FencedError):
-    """No broker that responds has the point's metadata record. One that starts later may have it."""
+    """This cluster cannot prove that it owns the backup, because no reachable broker has the metadata record that the
+    latest point names. A broker that starts later may have it.
+    """
 
     def __init__(self, message: str, point: PointHeader) -> None:
         super().__init__(message)
@@ -67,7 +69,9 @@ def generation_of(image: MetadataImage, cluster_id: str) -> str:
 
 
 async def check_ownership(latest: PointHeader, context: BackupContext, brokers: Brokers) -> None:
-    """Raises FencedError or StoreError. The broker's metadata must be newer than the point."""
+    """Checks that this cluster may continue the backup, and raises FencedError if not. May raise StoreError. The
+    broker's metadata must be newer than the `latest` point.
+    """
     try:
         await _check_writer(latest, context, brokers)
     except TakenOverError:
@@ -106,7 +110,9 @@ def record_of(point: PointHeader) -> tuple[int, int, int]:
 
 
 async def forget_contradicted_records(context: BackupContext) -> None:
-    """Runs at each start. If the metadata was reset to an older copy, a stored record must not outlive the log's."""
+    """Discards the stored proofs of ownership that the metadata log does not confirm. Runs at each start, because the
+    metadata may have been reset to an older copy.
+    """
     file = context.known_store
     reached = [each for each in file.store.metadata_records if each[0] <= context.image().offset]
     await file.remember_records([each for each in reached if await _find_batch(each[0], context) == each[1:]])
@@ -122,7 +128,9 @@ async def _find_batch(offset: int, context: BackupContext) -> tuple[int, int] | 
 async def _find_batch_on_brokers(
     offset: int, context: BackupContext, brokers: Brokers
 ) -> tuple[tuple[int, int] | None, list[int]]:
-    """Returns its epoch and timestamp, and the brokers that could not be asked."""
+    """Asks the other brokers for the metadata batch at an offset. Returns its epoch and timestamp (None if not found),
+    and the ids of the brokers that could not be asked.
+    """
     absent = []
     for broker_id in sorted(context.image().cluster.brokers.keys() - {context.config.node_id}):
         try:
@@ -147,7 +155,9 @@ def generation_to_replace(context: BackupContext) -> str | None:
 
 
 async def _may_take_over(latest: PointHeader, context: BackupContext, brokers: Brokers) -> bool:
-    """`latest` is of another generation of this cluster. Raises StoreError."""
+    """Whether this cluster may take its backup back from the restored cluster that wrote `latest`. Raises
+    StoreError.
+    """
     if latest.generation == generation_to_replace(context):
         return True
     found = await context.store.call(compare_with_restored, latest) if latest.is_clean_stop else None
@@ -165,8 +175,9 @@ async def _may_take_over(latest: PointHeader, context: BackupContext, brokers: B
 
 
 def adopt(state: BackupState, generation: str) -> BackupState:
-    """Returns another generation's state as the basis of this one's first point, which must be a full one. The epoch of
-    -1 makes each leader compare the ranges with its log."""
+    """Converts the state of another generation into the basis of this generation's first point, which must be a full
+    point. Leader epochs are set to -1, so that each leader compares the backed-up ranges with its log.
+    """
     header = replace(
         state.header,
         generation=generation,

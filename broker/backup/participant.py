@@ -81,7 +81,7 @@ class Participant:
         return Reply()
 
     def _resume(self) -> bool:
-        """Returns whether the high watermarks were still paused."""
+        """Resumes the high watermarks, and returns whether they were still paused."""
         timer, self._pause_timer = self._pause_timer, None
         if timer is None:
             return False

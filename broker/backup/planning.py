@@ -31,7 +31,7 @@ COMPACTED_SIZE_RATIO: Final = 2
 
 class Plan(NamedTuple):
     target: PartitionBackup
-    """The backup at the cut, with only the ranges that it has already."""
+    """The partition's backup as it should be at the cut, but with only the ranges that are already uploaded."""
     task: Task | None
     replaces_intact: bool = False
     """Whether the whole log is uploaded, although the backup could continue without that."""
@@ -40,15 +40,19 @@ class Plan(NamedTuple):
 class Applied(NamedTuple):
     backup: PartitionBackup
     is_at_cut: bool
-    """If not, `backup` is only the basis of the next plan."""
+    """Whether the upload has reached the cut. If not, `backup` is only the basis of the next plan."""
     is_log_damaged: bool = False
-    """Whether the whole log was uploaded in vain, because the backup has batches that are damaged in it."""
+    """Whether an upload of the whole log was discarded, because batches that the backup has are damaged in the log."""
 
 
 def plan(
     old: PartitionBackup | None, position: Position, optional: Sequence[Span] = (), *, is_log_damaged: bool = False
 ) -> Plan:
-    """`optional` are spans to upload again (rewriting.py). In a compacted log, one without a size means all of it."""
+    """Decides what to upload to bring a partition's backup from `old` to `position`.
+
+    `optional` holds spans to upload again (rewriting.py). For a compacted log, such a span without a size stands for
+    the whole log.
+    """
     target = _target(old, position)
     start, end, ranges = target.start_offset, target.end_offset, target.ranges
     if old is None or old.needs_upload or not ranges:
@@ -76,8 +80,12 @@ def plan(
 
 
 def without_new_remote_segments(old: PartitionBackup | None, position: Position) -> Position:
-    """For a point whose list of remote segments is older than the position, so that a restore would not find the
-    segments since `old`. Their records stay in the ranges, unless some are neither there nor on the disk."""
+    """Returns the position with its tiered end offset moved back to the one in `old`, so that newly tiered records stay
+    in the backup.
+
+    This is for a point whose list of remote segments is out of date, so that a restore would not find the new segments.
+    The position is returned unchanged if some of those records are neither in the backup nor on the disk.
+    """
     tiered_end = 0 if old is None else old.tiered_end_offset
     uploaded_end = old.ranges[-1].end_offset if old is not None and old.ranges and not old.needs_upload else 0
     if 0 <= position.local_start_offset <= max(tiered_end, uploaded_end, position.log_start_offset):
@@ -92,7 +100,7 @@ def _whole_log(target: PartitionBackup, position: Position) -> Plan:
 
 
 def _spans_with_gaps(backup: PartitionBackup) -> list[Span]:
-    """Returns the ranges that have a gap, each with the offsets between it and the previous one."""
+    """Returns spans that upload again each range with a gap. Each span starts at the end of the previous range."""
     spans, start = [], backup.ranges[0].start_offset
     for each in backup.ranges if backup.gaps else ():
         if any(gap.start_offset < each.end_offset and start < gap.end_offset for gap in backup.gaps):
@@ -179,7 +187,9 @@ def _loses_batches(backup: PartitionBackup, uploaded: SpanResult) -> bool:
 
 
 def _unfinished(target: PartitionBackup, ranges: tuple[Range, ...], gaps: tuple[Gap, ...]) -> PartitionBackup:
-    """The epoch of -1 makes the next plan compare the backup with the log again."""
+    """Returns a partly uploaded backup of a partition. Its leader epoch is -1, which makes the next plan compare it
+    with the log again.
+    """
     kept = tuple(each for each in gaps if ranges and each.start_offset < ranges[-1].end_offset)
     return replace(target, leader_epoch=-1, ranges=ranges, gaps=kept)
 

@@ -22,15 +22,17 @@ Replicas = Mapping[PartitionKey, Replica]
 
 
 class PositionTable:
-    """Its long methods yield wherever they can be interrupted."""
+    """The log positions of the partitions that this broker leads. Long methods are generators, to allow time
+    slicing.
+    """
 
     def __init__(self) -> None:
         self.snapshots: dict[PartitionKey, LogSnapshot] = {}
         self.digest = b""
-        """Identifies the positions. It is empty until the first cut, and never the same for two sets of them."""
+        """An id of the current set of positions, which changes whenever they do. It is empty before the first cut."""
         self._positions: dict[PartitionKey, Position] = {}
         self._outdated: dict[PartitionKey, None] = {}
-        """The partitions whose position is not that of their snapshot yet, or that have none any more."""
+        """The partitions whose snapshot has changed or been removed since the last report."""
         self._incomplete: dict[PartitionKey, None] = {}
         """The compacted logs whose size could not be read without waiting. The next attempt may succeed."""
         self._version = 0
@@ -46,7 +48,9 @@ class PositionTable:
                 self._outdated[key] = None
 
     def read_positions(self) -> Generator[None, None, dict[PartitionKey, Position | None]]:
-        """Returns the argument for `report`, which must follow before further snapshots are taken."""
+        """Computes the positions that may have changed; None stands for a removed partition. Pass the result to
+        `report` before taking further snapshots.
+        """
         found: dict[PartitionKey, Position | None] = {}
         for key in self._outdated | self._incomplete:
             found[key] = None if (snapshot := self.snapshots.get(key)) is None else snapshot.position()
@@ -54,7 +58,9 @@ class PositionTable:
         return found
 
     def report(self, found: Mapping[PartitionKey, Position | None], cut: Uuid, known_digest: bytes) -> Reply:
-        """Returns only the changes if the caller has the positions from before them."""
+        """Stores the positions in `found`, and returns the reply for the coordinator. If `known_digest` matches the
+        previous positions, the reply has only the changes.
+        """
         is_known = bool(known_digest) and known_digest == self.digest
         changed, removed = [], []
         for key, position in found.items():
@@ -76,7 +82,7 @@ class PositionTable:
         return Reply(digest=self.digest, positions=list(self._positions.values()))
 
     def read_digest(self, replicas: Replicas) -> Generator[None, None, bytes]:
-        """Returns `digest` if a cut would find the same positions now, and otherwise an empty one."""
+        """Returns `digest` if no position has changed since the last cut, and otherwise empty bytes."""
         digest, total = self.digest, 0
         if self._outdated:
             return b""

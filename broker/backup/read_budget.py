@@ -8,19 +8,21 @@ DAY_S: Final = 86_400
 DAYS_PER_PASS: Final = 7
 DAILY_BYTES_MIN: Final = 64 << 20
 CHECK_BYTES_MAX: Final = 64 << 20
-"""Keeps one check short. A pass over a large backup takes longer instead."""
+"""The most bytes that one check may read back, to keep it short. A large backup takes more checks instead."""
 SAVED_BYTES_MAX: Final = 4 << 20
-"""The budget at a start, and the most that a check leaves to the next."""
+"""The initial read budget, and the most unused bytes that carry over from one check to the next."""
 
 
 class ReadUsage(NamedTuple):
     read_bytes: int = 0
     stored_bytes: int = 0
-    """The size of all that checks can read back."""
+    """The total size of the stored data that checks can read back."""
 
 
 class ReadBudget:
-    """A token bucket. A check reads whole objects, so it can overdraw the budget; the next checks then read none."""
+    """A token bucket for the bytes that backup checks read. A check reads whole objects, so it can overdraw the budget;
+    the next checks then read none.
+    """
 
     def __init__(self, period_s: float) -> None:
         self._period_s = period_s

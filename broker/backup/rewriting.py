@@ -1,4 +1,4 @@
-"""Spreads the upload of ranges that the backup has already over many points. Pure.
+"""Uploads ranges that are already in the backup again, spreading the work over many points. Pure.
 
 Consolidation, erasure and repair each make passes over all partitions. A pass continues where the previous point left
 it, and so reaches the last partition however much there is to do.
@@ -36,16 +36,18 @@ class RewritePass:
     def __init__(
         self, keys: Iterable[PartitionKey], choose: ChooseGroups, *, is_required: bool = False, is_repair: bool = False
     ) -> None:
-        """With `is_required`, a compacted log of any size is uploaded whole if there is no other way."""
+        """Prepares a pass over the partitions in `keys`. With `is_required`, a compacted log that has changed is
+        uploaded whole, whatever its size.
+        """
         self._keys = list(keys)
         self._choose = choose
         self._is_required = is_required
         self._is_repair = is_repair
         self._done = self._planned = (0, 0)
-        """The index of a partition, and an offset in it."""
+        """How far the pass is done, and how far it is planned. Each is an index into `_keys` and an offset."""
 
     def plan(self, logs: Logs, budget: int, chosen: dict[PartitionKey, list[Span]]) -> Generator[None, None, None]:
-        """Adds the next spans of about `budget` bytes. It yields wherever it can be interrupted."""
+        """Adds the pass's next spans, about `budget` bytes in total, to `chosen`. Yields to allow time slicing."""
         index, offset = self._planned = self._done
         while index < len(self._keys) and (key := self._keys[index]) not in chosen:
             for span, size in self._spans(key, logs):
@@ -82,7 +84,7 @@ class RewritePass:
 
 
 def runs_of(is_chosen: Callable[[Range], bool]) -> ChooseGroups:
-    """Chooses certain ranges, and joins those that are neighbours."""
+    """Returns a function that selects the ranges for which `is_chosen` is true, and groups adjacent ones."""
 
     def choose(ranges: Sequence[Range]) -> Iterator[list[Range]]:
         group: list[Range] = []

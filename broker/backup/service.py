@@ -53,7 +53,7 @@ from storage.backup.times import dates_order_points
 from storage.remote.errors import StoreError, StoreFullError
 
 QUIET_INTERVALS: Final = 3
-"""How long attempts may fail for ordinary reasons before the status says so."""
+"""For how many backup intervals attempts may fail for ordinary reasons before the status reports a failure."""
 SLOW_POINT_S: Final = 30.0
 WARNING_INTERVAL_S: Final = 60.0
 CLOCK_SKEW_MS: Final = 60_000
@@ -77,7 +77,7 @@ class BackupService:
         self._warnings = LogThrottle(WARNING_INTERVAL_S)
         self._started_s = self._succeeded_s = self._clock.monotonic()
         self._fence: FencedError | None = None
-        """Set once this broker has itself found that the backup is another's. It then makes no further attempt."""
+        """The error by which this broker found that another cluster owns the backup. While set, it writes no points."""
         self._failure: Verdict | None = None
         self._reported = BackupStatus(reason="no point has been made and checked since the start")
         """The last status of another coordinator."""
@@ -85,11 +85,11 @@ class BackupService:
         self._has_claimed = False
         self._pending_choices = PendingChoices()
         self._current: Instant | None = None
-        """The backup has everything that was committed then."""
+        """The latest time at which the backup is known to have had all committed records."""
         self._proven: Instant | None = None
-        """When the latest check that found no damage began. Neither instant moves back with a new coordinator."""
+        """When the latest check that found no damage began. Like `_current`, it survives a change of coordinator."""
         self._deletions: dict[Uuid, float] = {}
-        """Since when each expired remote segment waits for a cut."""
+        """When `may_delete` first found each remote segment expired. Its deletion waits for a later cut."""
 
     @property
     def status(self) -> BackupStatus:
@@ -129,12 +129,14 @@ class BackupService:
 
     @property
     def is_started(self) -> bool:
-        """A read-only copy never starts its backup, and reports none."""
+        """Whether the backup has been started. A read-only copy of a cluster never starts it, and reports no backup."""
         return self._task is not None
 
     @property
     def age_s(self) -> float:
-        """The age of the newest state that the backup is known to have; until one is known, that of this process."""
+        """The seconds since the backup last had all committed records. While that is unknown, the age of this
+        process.
+        """
         return (age_ms if (age_ms := self.status.age_ms) >= 0 else self._age_ms(None)) / 1000
 
     def _age_ms(self, instant: Instant | None) -> int:
@@ -145,7 +147,9 @@ class BackupService:
         return self._participant.uploader.uploaded_bytes
 
     def may_change_tiered_storage(self) -> bool:
-        """A fenced cluster shares its remote segments with the cluster that owns the backup."""
+        """Whether this cluster may write to and delete from tiered storage. A fenced cluster may not, because it shares
+        its remote segments with the cluster that owns the backup.
+        """
         status = self.status
         # While it starts, it is not known yet whose backup this is.
         return status.state is not State.FENCED and (status.is_owner or status.state is not State.STARTING)
@@ -159,8 +163,10 @@ class BackupService:
         return max(self._context.point_clock.wall_ms(), status.point_ms, status.current_ms + status.age_ms)
 
     def may_delete(self, segment_id: Uuid, time_ms: int) -> bool:
-        """Whether no point needs a remote segment whose deletion began at this time. Whatever the clocks say, the
-        newest point may need it until the backup has a cut from after the first call."""
+        """Whether a remote segment whose deletion began at `time_ms` can be deleted, because no backup point needs it.
+
+        Clocks may be wrong, so this also waits until the backup has a cut from after the first call for the segment.
+        """
         # In the other states the age may be from the store, and so from a wall clock.
         is_current = self.status.state in (State.OK, State.DAMAGED)
         if not is_current or not self.is_expired(time_ms) or self._context.known_store.store.former_id:
@@ -176,7 +182,7 @@ class BackupService:
         return self.status.oldest_ms > time_ms + _clock_margin_ms(self._context)
 
     async def handle(self, request: bytes) -> bytes:
-        """Answers another broker."""
+        """Decodes and handles a backup call from another broker, and returns the encoded reply."""
         try:
             call: Call = msgspec.msgpack.decode(request, type=Call)
         except msgspec.DecodeError as error:
@@ -226,8 +232,11 @@ class BackupService:
             await asyncio.sleep(delay_s)
 
     async def _claim_new_url(self) -> None:
-        """The first point waits until all brokers have the URL. Meanwhile a broker that got it without the secret must
-        not find the store empty, because it would write its final point there in the clear."""
+        """Marks an empty store as encrypted, before the first point is written.
+
+        The first point waits until all brokers have the URL. Meanwhile a broker that got the URL without the secret
+        must not find the store empty, because it would write its final point there unencrypted.
+        """
         context = self._context
         if context.store.secret is not None and not self._has_claimed and not context.known_store.store.id:
             with suppress(StoreError):  # The coordinator reports it.
@@ -257,8 +266,11 @@ class BackupService:
         self._proven = _later(self._proven, now.earlier(status.proven_ms, status.proven_age_ms))
 
     async def _is_fence_lifted(self) -> bool:
-        """Whether the operator has named the restore to take the backup back from, the cluster's store is back, or a
-        broker has the missing proof. Raises FencedError while none has it."""
+        """Whether this fenced cluster may resume its backup.
+
+        It may if the operator has ordered a takeover, if the cluster's own store is back, or if a broker now has the
+        missing proof of ownership. Raises FencedError while that proof is still missing.
+        """
         context, known = self._context, self._context.known_store.store.id
         if isinstance(self._fence, TakenOverError) and self._fence.generation == generation_to_replace(context):
             return True
@@ -327,7 +339,9 @@ class BackupService:
         self._logged = status.state
 
     async def _remember_store(self, found: Uuid) -> None:
-        """Reports another store at the same URL, until the former is back or its points would have expired."""
+        """Records the backup id found in the store, and reports if the store was replaced. The report stays until the
+        former store is back, or its points would have expired.
+        """
         if found == ZERO_UUID:
             return
         context, file = self._context, self._context.known_store
@@ -337,7 +351,7 @@ class BackupService:
         context.replicas.safeguards.update(Reason.BACKUP_STORE_REPLACED, str(context.store.location), detail)
 
     async def stop(self, *, is_clean: bool) -> None:
-        """The broker must have stopped serving. After a clean stop it writes a final point."""
+        """Stops the backup, and writes a final point if `is_clean`. The broker must have stopped serving."""
         if self._task is None:
             return
         self.shared_disk.stop()

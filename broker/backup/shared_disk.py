@@ -13,9 +13,9 @@ from storage.remote.errors import StoreError
 from storage.remote.object_store import ObjectStore
 
 INTERVAL_S: Final = 3600.0
-"""Mounts rarely change, and each check may start the I/O process."""
+"""The time between checks of the backup's disk. Mounts rarely change, and each check may start the I/O process."""
 RECHECK_S: Final = 60.0
-"""After a failure, and while the owner may be moving the backup."""
+"""The time until the next check after a failure or a finding, when the operator may be moving the backup."""
 
 
 class SharedDiskMonitor:
@@ -26,7 +26,9 @@ class SharedDiskMonitor:
         """A log directory that is known to be on the backup's disk."""
 
     def start(self) -> None:
-        """Only a generated node checks, because `barnabas init` promises that its backup survives the disk."""
+        """Starts checking, if the backup is in a folder and `barnabas init` generated the node: that command promises
+        that the backup survives the loss of the data disk.
+        """
         if self._context.store.location.scheme == "file" and self._context.config.barnabas_cluster_id:
             self._task = asyncio.create_task(self._run())
 
@@ -47,5 +49,7 @@ class SharedDiskMonitor:
 
 
 def find_shared_directory(_: ObjectStore, folder: str, directories: Sequence[str]) -> str | None:
-    """It runs in the I/O process, because a network share may hang."""
+    """Returns the first of the directories that is on the same disk as `folder`, or None. Runs in the I/O process,
+    because a network share may hang.
+    """
     return next((each for each in directories if is_same_disk(folder, each)), None)

@@ -24,26 +24,30 @@ class State(enum.StrEnum):
 
 
 class Instant(NamedTuple):
-    """Instants are compared, and their age is measured, by the monotonic clock."""
+    """A moment by both the monotonic and the wall clock. Comparisons and ages use the monotonic time."""
 
     monotonic_s: float
     wall_ms: int
 
     def earlier(self, time_ms: int, age_ms: int = -1) -> Instant | None:
-        """Returns None for the time -1. Without an age, the wall clock gives it."""
+        """Returns the instant with wall time `time_ms` that lies `age_ms` before this one; None if `time_ms` is -1. By
+        default, the age is the difference of the wall times.
+        """
         age_ms = max(self.wall_ms - time_ms, 0) if age_ms < 0 else age_ms
         return None if time_ms < 0 else Instant(self.monotonic_s - age_ms / 1000, time_ms)
 
 
 class CheckResult(msgspec.Struct, frozen=True):
-    """The knowledge from the checks so far. The next coordinator, and a broker that stops, begin with it."""
+    """What the backup's checks have found so far. A new coordinator, or a broker that is stopping, starts from it."""
 
     damage: str = ""
     failure: str = ""
     """Why checks fail even after their retries."""
     damaged_objects: tuple[str, ...] = ()
     damaged_segments: tuple[Uuid, ...] = ()
-    """Both are always read again. Otherwise damage that could not be repaired would count as gone."""
+    """The ids of damaged remote segments. Every check reads these and `damaged_objects` again, so that unrepaired
+    damage stays reported.
+    """
 
 
 Verdict = tuple[State, str]
@@ -51,22 +55,26 @@ Verdict = tuple[State, str]
 
 class Evidence(NamedTuple):
     check: CheckResult
-    """A store that is not the one of the latest point counts as damage."""
+    """What the checks have found. A store that has been replaced since the latest point counts as damage."""
     failure: Verdict | None = None
     """Why the last attempt to bring the backup up to date failed."""
     gaps: str = ""
     stale: str = ""
-    """These two describe the offsets and the partitions that the latest point lacks."""
+    """A description of the partitions that the latest point lacks. `gaps` does the same for damaged offsets."""
     reported: Verdict | None = None
-    """Until this broker has itself made and checked a point: the state that it knew before, or the coordinator's."""
+    """The state to report until this broker has itself made and checked a point: its earlier state, or the
+    coordinator's.
+    """
     stalled_s: float = 0.0
-    """The duration of an attempt that takes too long. A store that hangs raises no error."""
+    """How long the current attempt has run, if that is too long; otherwise 0. A store that hangs raises no error."""
     rejected: str = ""
-    """Describes the partitions in which the latest point may have the records of a side that was not chosen."""
+    """A description of the partitions for which the latest point may hold the records of a rejected replica."""
 
 
 def judge(evidence: Evidence) -> Verdict:
-    """Returns the state and its reason, for the status, the metrics and the log. The age of a point does not count."""
+    """Returns the backup's state and the reason for it, as shown in the status, the metrics and the log. The age of a
+    point does not count.
+    """
     if evidence.failure is not None:
         return evidence.failure
     stalled = f"the next point has been in progress for {evidence.stalled_s:.0f} s; the store may be too slow"
@@ -88,11 +96,13 @@ class BackupStatus(msgspec.Struct, frozen=True):
     """The number of the latest point; 0 if there is none, or the backup has not been read yet."""
     point_ms: int = -1
     current_ms: int = -1
-    """The backup has everything that was committed at this time. It advances without new points while nothing
-    changes."""
+    """The latest time at which the backup is known to have had all committed records. It advances without new points
+    while nothing changes.
+    """
     oldest_ms: int = -1
-    """The time of the oldest point that can be restored. -1 while times do not tell which points need a remote
-    segment, so that none is deleted."""
+    """The time of the oldest point that can be restored. It is -1 while the points' times are unreliable, which
+    prevents the deletion of remote segments.
+    """
     is_owner: bool = False
     """Whether the backup was found to be this cluster's."""
     shares_segments: bool = False
@@ -104,15 +114,15 @@ class BackupStatus(msgspec.Struct, frozen=True):
     """When the latest check that found no damage began."""
     age_ms: int = -1
     proven_age_ms: int = -1
-    """The ages of `current_ms` and `proven_ms` by the monotonic clock, which a wrong time does not change."""
+    """The age of `proven_ms`. Like `age_ms` for `current_ms`, it is measured by the monotonic clock."""
     unproven_ms: int = -1
-    """`proven_age_ms`, or the age of this process if no check has succeeded."""
+    """The time since the last successful check began, or the age of this process if no check has succeeded."""
     check: CheckResult = CheckResult()
     backup_id: Uuid = ZERO_UUID
     url: str = ""
-    """Where `backup_id` was read. Brokers differ in it while a rolling restart changes the URL."""
+    """The URL from which `backup_id` was read. Brokers have different URLs while a rolling restart changes it."""
     choices: Choices = ()
-    """Those whose records the latest point has."""
+    """The choices between differing replicas that the latest point reflects (choices.py)."""
 
     def as_entries(self) -> dict[str, str]:
         """Returns the status as DescribeConfigs shows it."""

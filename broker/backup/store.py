@@ -30,14 +30,16 @@ class BackupStore(NamedTuple):
 
     @property
     def description(self) -> str:
-        """Brokers compare it. Older releases compare it with their URL, and so refuse an encrypted backup too."""
+        """The store's URL and the id of its secret, which brokers compare to check that they use the same backup. Older
+        releases compare it with their plain URL, and so refuse an encrypted backup.
+        """
         return str(self.location) + (f"{ENCRYPTED_MARK}{self.secret.id.hex()}" if self.secret else "")
 
     async def call(self, function: Callable[[ObjectStore, *Ts], T], *arguments: *Ts) -> T:
         return await self.run(FunctionJob(function, arguments))
 
     async def run(self, job: StoreJob[T], files: Sequence[File] = ()) -> T:
-        """Raises StoreError. The job must be idempotent."""
+        """Runs an idempotent job on the store, and retries it after transient failures. Raises StoreError."""
         lane, job = Lane.BACKUP if files else self.lane, BackupJob(self.secret, job)
         for delay_s in RETRY_DELAYS_S:
             try:

@@ -28,16 +28,20 @@ from storage.files import File
 from storage.remote.errors import StoreError, StoreFullError
 
 FILES_MAX: Final = 2000
-"""The number of segment files that one object reads."""
+"""The number of segment files after which the uploader starts a new object."""
 SCARCE_FILES_MAX: Final = 32
 RANGES_AT_ONCE: Final = 64
-"""The thread returns after so many. While it runs, each system call of the event loop waits for the GIL."""
+"""How many ranges the reader thread plans per call. While it runs, each system call of the event loop waits for the
+GIL.
+"""
 FIRST_OBJECT_S: Final = 15.0
-"""The objects of a first point are sized to take this long. Only a finished one counts as progress, for which `init`
-waits."""
+"""The target upload time for each object of the first backup point. `barnabas init` watches for progress, and only a
+finished object counts.
+"""
 BACKLOG_BYTES: Final = 1 << 30
-"""After this much, divisible spans end early. The coordinator keeps the progress and takes a new cut, so a failure
-during a long first backup loses little."""
+"""The number of bytes after which an upload ends its divisible spans early. The coordinator keeps the progress and
+takes a new cut, so a failure during a long first backup loses little.
+"""
 
 
 @dataclass(slots=True, eq=False)
@@ -46,7 +50,7 @@ class _SpanUpload:
     span: Span
     result: SpanResult
     open_ranges: int = 0
-    """The number of its ranges that are planned and not uploaded yet."""
+    """The number of the span's ranges that are planned but not yet uploaded."""
     is_planned: bool = False
     has_lost_segments: bool = False
 
@@ -70,7 +74,7 @@ class Uploader:
     async def upload(
         self, backup_id: Uuid, number: int, snapshots: Mapping[PartitionKey, LogSnapshot], tasks: Sequence[Task]
     ) -> Uploaded:
-        """Does the tasks for the point with this number."""
+        """Uploads the tasks' spans from the log snapshots, into objects for backup point `number`."""
         uploaded, uploads = Uploaded(), []
         slicer = TimeSlicer(self._environment.clock)
         for task in tasks:
@@ -124,7 +128,7 @@ class Uploader:
 
 
 def _add_result(planned: _PlannedRange, key: str, uploaded: UploadedRange) -> None:
-    """The offsets of a range without an intact batch become part of a neighbour."""
+    """Adds an uploaded range to its span's result. A range without an intact batch is merged into a neighbour."""
     upload, end_offset = planned.upload, planned.end_offset
     ranges, last_epoch = upload.result.ranges, upload.snapshot.epoch_at(end_offset - 1)
     upload.open_ranges -= 1
@@ -141,7 +145,7 @@ def _add_result(planned: _PlannedRange, key: str, uploaded: UploadedRange) -> No
 
 
 def _objects(ranges: Iterator[_PlannedRange], choose_bytes: Callable[[], int]) -> Iterator[list[_PlannedRange]]:
-    """Yields the ranges of each object, and an empty list wherever it can be interrupted."""
+    """Groups the ranges into objects, and yields each object's ranges. An empty list only marks a chance to pause."""
     planned: list[_PlannedRange] = []
     size = files = 0
     for each in ranges:

@@ -50,7 +50,9 @@ from storage.remote.errors import ObjectExistsError
 from storage.remote.jobs import PutObject
 
 POINTS_PER_FULL: Final = 120
-"""A restore reads at most this many points. Consolidation runs as often."""
+"""The maximum distance between full points, and so the most points that a restore reads. Consolidation runs at the same
+interval.
+"""
 
 
 class PointWriter:
@@ -73,11 +75,11 @@ class PointWriter:
         """When `latest` was last known to be the store's latest point."""
         self._digest = MetadataDigest(self._executor)
         self._replaced: PointHeader | None = None
-        """The last point of the generation that this cluster takes the backup from."""
+        """The last point written by the restored cluster from which this cluster is taking the backup back."""
         self._is_prepared = False
         self.on_loss: Callable[[str], None] = lambda problem: None
         self._jumps: int | None = None
-        """Those of the clock when `latest` was written; None if another writer made it."""
+        """The clock's count of jumps when `latest` was written; None if another writer wrote that point."""
         self._highest_epoch = TopicsImage(), 0
 
     @property
@@ -95,20 +97,24 @@ class PointWriter:
 
     @property
     def is_in_sync(self) -> bool:
-        """After a long silence, another writer's point with the next number may have expired already."""
+        """Whether `latest` was recently confirmed to be the store's latest point. After a long time, a conditional
+        write proves nothing, because another writer's point with the next number may have expired.
+        """
         return self._clock.monotonic() - self._in_sync_s < self._context.expiry_period_s
 
     @property
     def is_proof_deleted(self) -> bool:
-        """Whether the metadata record by which the next writer would recognize the latest point is gone."""
+        """Whether the metadata log has deleted the record that proves this cluster's ownership of the latest point."""
         return self.latest is not None and self.latest.header.metadata_offset < self._context.metadata_start_offset()
 
     def doubt(self) -> None:
-        """Notes that another broker may have written a point."""
+        """Marks `latest` as possibly out of date, because another broker may have written a point."""
         self._in_sync_s = -math.inf
 
     async def sync(self, *, refresh_metadata: bool = True) -> None:
-        """Makes `latest` the store's latest point. Raises BackupError or StoreError."""
+        """Loads the store's latest point into `latest`, and checks that this cluster owns the backup. Raises
+        BackupError or StoreError.
+        """
         begun_s = self._clock.monotonic()
         self.doubt()
         known = None if self.latest is None else self._replaced if self.is_taking_over else self.latest.header
@@ -135,7 +141,9 @@ class PointWriter:
         self._in_sync_s = begun_s  # Another point may have appeared during the reads.
 
     async def prepare_store(self) -> None:
-        """Must precede uploads. It is not part of `sync`, which has to work in a full store."""
+        """Gives the store a backup id, and checks that it supports conditional writes. Must be called before uploads.
+        It is separate from `sync`, which has to work in a full store.
+        """
         if self._is_prepared:
             return
         wanted = self._context.environment.random.uuid() if self.backup_id == ZERO_UUID else self.backup_id
@@ -167,7 +175,7 @@ class PointWriter:
         self.draft.needs_full = bool(problem)
 
     async def has_metadata(self, image: MetadataImage) -> bool:
-        """Whether the latest point's metadata object is as good as one of this image."""
+        """Whether the latest point has the same metadata as `image`, in everything that a restore uses."""
         if self.latest is None or self.latest.header.metadata_key in self.draft.lost_keys:
             return False
         return self.latest.header.metadata_digest == await self._digest.of(image)
@@ -176,7 +184,7 @@ class PointWriter:
         return self.latest is not None and self.latest.header.settings == self._list_settings(image, polled)
 
     def _list_settings(self, image: MetadataImage, polled: Sequence[BrokerSettings]) -> tuple[BrokerSettings, ...]:
-        """A broker that is down keeps the settings that it last reported."""
+        """Returns the settings of each registered broker. A broker that is down keeps those that it last reported."""
         earlier = () if self.latest is None else self.latest.header.settings
         own = BrokerSettings(self._context.config.node_id, self._context.report_settings())
         known = {each.id: each for each in (*earlier, *polled, own)}
@@ -185,7 +193,7 @@ class PointWriter:
     async def note_deletions(
         self, partitions: Mapping[PartitionKey, PartitionBackup], only: Collection[PartitionKey] | None = None
     ) -> None:
-        """Must be called at each cut, whether or not a point follows."""
+        """Records which objects hold newly deleted records. Must be called at each cut, even if no point follows."""
         known = {} if self.latest is None else self.latest.partitions
         steps = self.erasure.note_deletions(known, partitions, self.draft.positions, self.next_number, only)
         await in_slices(steps, self._clock)
