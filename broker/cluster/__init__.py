@@ -1,4 +1,5 @@
-"""A broker's membership in the cluster: its registration, and its requests to the active controller.
+"""A broker's membership in the cluster: its registration, and its requests to the active controller. Read
+`registration.py` first.
 
 `channel.py` finds that controller, in this process or on another node. Client requests are forwarded in envelopes, with
 the client's identity. All requests between nodes go through `broker/network/peer.py`.

@@ -115,7 +115,7 @@ class AutoTopics:
         clock: Clock,
         cluster_file: ClusterFileState | None = None,
     ) -> None:
-        """`config` returns the current configuration."""
+        """Creates topics through `controller`. `config` returns the node's current configuration."""
         self._config = config
         self._controller = controller
         self._clock = clock
@@ -135,7 +135,7 @@ class AutoTopics:
         self._tasks: set[asyncio.Task[None]] = set()
 
     def create(self, names: Iterable[str], origin: Origin | None = None) -> None:
-        """Asks the controller to create those topics that are not being created yet. The names must be valid.
+        """Asks the controller to create topics, skipping any whose creation is in flight. The names must be valid.
 
         `origin` is the client whose quota is charged. Without it the broker itself is the sender, and needs the Create
         permission.
@@ -146,8 +146,9 @@ class AutoTopics:
     def create_as_given(
         self, topics: Sequence[CreateTopicsRequest.CreatableTopic], origin: Origin, pause_s: float
     ) -> dict[str, str]:
-        """Creates topics with explicit settings. A failed topic is not retried for `pause_s`. Returns the reasons of
-        such failures by topic."""
+        """Starts creating topics with explicit settings. A topic that fails is not retried for `pause_s`. Returns the
+        reason for each topic that was skipped after such a failure.
+        """
         now_s = self._clock.monotonic()
         self._failures = {name: failure for name, failure in self._failures.items() if failure[0] > now_s}
         failed = {topic.name: self._failures[topic.name][1] for topic in topics if topic.name in self._failures}
@@ -171,7 +172,7 @@ class AutoTopics:
         task.add_done_callback(self._tasks.discard)
 
     def list_failures(self, names: Iterable[str]) -> dict[str, str]:
-        """Returns the reasons why `create_as_given` has last failed to create those of these topics."""
+        """Returns the reason of the last failure of `create_as_given`, for each named topic that has one."""
         return {name: self._failures[name][1] for name in names if name in self._failures}
 
     def serves(self, name: str) -> bool:
@@ -183,7 +184,7 @@ class AutoTopics:
         return None if self.serves(internal_topic) else self._internal_failures.get(internal_topic)
 
     async def until_served(self, names: Collection[str], *, is_known_elsewhere: bool = False) -> None:
-        """Waits briefly until this broker serves those of the topics that are being created.
+        """Waits up to `WAIT_MAX_S` until this broker serves the named topics that are being created.
 
         With `is_known_elsewhere`, the client learned of the topics from a broker with newer metadata, so this waits for
         all of them.
@@ -268,7 +269,9 @@ class AutoTopics:
             self._failures.update(dict.fromkeys(names, (self._clock.monotonic() + pause_s, reason)))
 
     def _report_failure(self, names: list[str], text: str) -> None:
-        """The warning is rate-limited: waiting clients ask for a topic every second."""
+        """Records and logs a failure to create topics. The log is rate-limited, because waiting clients ask every
+        second.
+        """
         self._internal_failures.update({name: text for name in names if name in REPLICATION_KEYS})
         if self._log_throttle.is_due(text, self._clock.monotonic()):
             logger.warning("%s", text)
@@ -277,7 +280,7 @@ class AutoTopics:
 def topic_to_create(
     name: str, config: NodeConfig, registered_brokers: int | None = None
 ) -> CreateTopicsRequest.CreatableTopic:
-    """Returns the topic with its default settings. -1 selects the controller's default."""
+    """Returns the CreateTopics entry for auto-creating a topic. A value of -1 selects the controller's default."""
     settings: dict[str, str] = {}
     if name in REPLICATION_KEYS:
         partitions, replication, settings = plan_internal_topic(name, config, registered_brokers)

@@ -116,8 +116,9 @@ class ClusterControllerChannel:
         security: Outgoing = OPEN,
         generation: OwnGeneration | None = None,
     ) -> None:
-        """`local` is the controller of this process, if it has one. `leader` tells where the quorum's leader
-        listens."""
+        """Creates the channel. `local` is this process's controller, if any. `leader` returns the quorum leader's
+        address.
+        """
         self._security = security
         self._generation = generation
         self._node_id = node_id
@@ -207,7 +208,7 @@ class ClusterControllerChannel:
                 backoff.reset()
 
     async def _wait_for_controller(self, pause_s: float) -> bool:
-        """Returns True when a leader change is notified, or False after `pause_s`."""
+        """Waits for a change of the quorum leader. Returns True if one is notified, or False after `pause_s`."""
         self._changed.clear()
         try:
             async with asyncio.timeout(pause_s):

@@ -20,14 +20,16 @@ class ClusterFileState:
         self._status: ApplyStatus | None = None
         self._since_s = 0.0
         self.topics: Mapping[str, CreateTopicsRequest.CreatableTopic] = {}
-        """The declared topics, as they must be created."""
+        """The topics that the cluster file declares, as CreateTopics entries by name."""
         self.unknown_topics: set[str] = set()
-        """Names that the file may declare, while it is invalid. They are not auto-created."""
+        """The topic names that an invalid cluster file may be declaring. These topics are not auto-created."""
         self.defers_auto_creation = False
-        """Set until `topics` is known, and while an empty cluster gets the file: its defaults must come first."""
+        """Whether auto-creation of topics is suspended: until `topics` is known, and while the file is applied to an
+        empty cluster, whose defaults must be set first.
+        """
 
     def status(self) -> ApplyStatus | None:
-        """Returns None if the broker applies no file."""
+        """Returns the status of applying the cluster file; None if this broker applies no file."""
         return self._status and replace(self._status, age_ms=round((self._clock.monotonic() - self._since_s) * 1000))
 
     def update(self, status: ApplyStatus) -> None:

@@ -61,7 +61,9 @@ class ControllerPeers:
         self._peers: dict[ConnectionPurpose, Peer] = {}
 
     async def ask(self, request: Message, version: int) -> Message:
-        """Returns the response. Raises ApiError if it has an error, and OSError if there is none."""
+        """Sends one of the broker's own requests to the controller, and returns the response. Raises ApiError if the
+        response has an error code, and OSError if no response arrives.
+        """
         is_lifecycle = isinstance(request, BrokerHeartbeatRequest | BrokerRegistrationRequest)
         response = await self._send(
             request, ConnectionPurpose.LIFECYCLE if is_lifecycle else ConnectionPurpose.REPLICAS, version
@@ -74,7 +76,7 @@ class ControllerPeers:
         return response
 
     async def forward(self, request: Message, version: int, origin: Origin) -> Message:
-        """Returns the response, even if it has an error."""
+        """Forwards a client's request to the controller, and returns the response even if it has an error code."""
         response = await self._send(wrap(request, version, origin), ConnectionPurpose.FORWARDING)
         assert isinstance(response, EnvelopeResponse)
         return await compute_in_slices(read_response(response, request, version), self._clock)

@@ -54,8 +54,9 @@ def wrap(request: Message, version: int, origin: Origin) -> EnvelopeRequest:
 
 
 def unwrap(envelope: EnvelopeRequest, listener_name: str) -> Generator[None, None, ForwardedRequest]:
-    """Opens an envelope that came in at the listener, in steps. Raises DecodeError, or ApiError if the request inside
-    is of no version that is served."""
+    """Decodes the request in an envelope, yielding to allow time slicing. Raises DecodeError, or ApiError if the
+    request's API or version is not supported.
+    """
     data = envelope.request_data
     if len(data) < 4:
         raise DecodeError("an envelope holds no header")
@@ -88,7 +89,9 @@ def response_data(response: Message, forwarded: ForwardedRequest) -> Generator[N
 
 
 def read_response(envelope: EnvelopeResponse, request: Message, version: int) -> Generator[None, None, Message]:
-    """Returns the response inside, in steps. Raises ApiError for an error of the envelope itself."""
+    """Decodes the response in an envelope, yielding to allow time slicing. Raises ApiError if the envelope itself has
+    an error.
+    """
     if envelope.error_code:
         raise ApiError(ErrorCode(envelope.error_code))
     key = request.SPEC.key

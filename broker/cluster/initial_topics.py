@@ -28,7 +28,7 @@ class InitialTopics:
         self._task: asyncio.Task[None] | None = None
 
     async def create(self) -> None:
-        """Returns after the first attempt. Topics that need more brokers are created later."""
+        """Makes a first attempt to create the topics. Those that need more brokers are retried in the background."""
         await self._attempt()
         if self._left:
             logger.warning(

@@ -25,16 +25,20 @@ PAUSE_S: Final = 0.02
 
 
 class MetadataFreshnessCheck:
-    """A publisher, installed after all others that act on the metadata."""
+    """Checks that this node's metadata is up to date. It is a metadata publisher, and must be installed after all
+    publishers that act on the metadata.
+    """
 
     def __init__(self, new_block: Callable[[], Awaitable[range]], clock: Clock) -> None:
-        """`new_block` asks for a block of producer ids. It may raise ApiError."""
+        """Creates the check. `new_block` requests a block of producer ids from the controller, and may raise
+        ApiError.
+        """
         self._new_block = new_block
         self._clock = clock
         self._asking: asyncio.Task[bool] | None = None
         self._next_request_s = clock.monotonic()
         self._next_producer_id = -1
-        """The first id after all blocks that this node knows."""
+        """The first producer id that is not allocated, according to this node's metadata."""
         self._notifier = ChangeNotifier()
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
@@ -42,13 +46,17 @@ class MetadataFreshnessCheck:
         self._notifier.notify()
 
     async def is_known(self) -> bool:
-        """Returns False if the check timed out."""
+        """Confirms that this node's metadata is up to date, sharing a check in progress. Returns False if that
+        fails.
+        """
         if self._asking is None or self._asking.done():
             self._asking = asyncio.get_running_loop().create_task(self._request_block())
         return await asyncio.shield(self._asking)
 
     async def is_known_now(self) -> bool:
-        """Like `is_known`, but does not rely on an earlier caller's request, whose record may be a second old."""
+        """Confirms that this node has all metadata committed before this call. Unlike `is_known`, it does not rely on a
+        check in progress, which may be a second old.
+        """
         if self._asking is not None and not self._asking.done() and not await self.is_known():
             return False
         return await self.is_known()

@@ -31,11 +31,11 @@ from raft.voters import VoterSet
 INTERVAL_S: Final = 2.5
 TIMEOUT_S: Final = 2.5
 UNROUTED_INTERVAL_S: Final = 30.0
-"""For a clients' listener that has never been reached."""
+"""The time between probes of a client listener that has never been reached."""
 RECENT_FAILURE_S: Final = 15.0
-"""After a repair, all brokers have probed again and reported within this time."""
+"""How long a failed probe counts as recent. After a fix, all brokers have probed again and reported in this time."""
 PEERS_MAX: Final = 4
-"""A broker probes only this many machines, so its cost does not grow with the cluster."""
+"""The maximum number of machines that a broker probes, so that the cost does not grow with the cluster."""
 
 
 class Target(NamedTuple):
@@ -72,8 +72,9 @@ def find_targets(cluster: ClusterImage, voters: VoterSet, config: NodeConfig) ->
 
 
 def choose_peers(node: int, machines: Mapping[int, Machine]) -> list[int]:
-    """A machine probes all brokers of the next machines, and its brokers divide that work. A connection within a
-    machine would pass no firewall."""
+    """Returns the ids of the brokers that `node` probes. Each machine probes all brokers of the next machines, and its
+    brokers divide that work. Brokers on the same machine are skipped, because no firewall lies between them.
+    """
     groups = list(group_by_machine(machines).values())
     position, own = next((position, each) for position, each in enumerate(groups) if node in each)
     following = [*groups[position + 1 :], *groups[:position]][:PEERS_MAX]
@@ -112,10 +113,12 @@ class PeerProbes:
         self._clock = clock
         self._states: dict[Target, _ProbeState] = {}
         self._reached: set[Target] = set()
-        """It outlasts a restart of the peer, which may come back behind a closed port."""
+        """The listeners that have ever been reached. Kept across a peer's restart, after which its port may be
+        blocked.
+        """
 
     def update(self, cluster: ClusterImage, targets: list[Target]) -> None:
-        """Forgets the failures of brokers that have been fenced or restarted, because those explain them."""
+        """Sets the listeners to probe. Failures of a broker that has since been fenced or restarted are forgotten."""
         for target, state in list(self._states.items()):
             if target not in targets or state.broker_epoch != cluster.broker_epoch(target.node):
                 self._states.pop(target).cancel()
@@ -149,7 +152,9 @@ class PeerProbes:
         state.task = None
 
     def describe(self, responsive_s: float) -> Iterator[ListenerHealth]:
-        """Ages are at most `responsive_s`, because a probe also times out while this process does not run."""
+        """Yields the health of each probed listener. The duration of a failure is capped at `responsive_s`, because
+        probes also time out while this process is stalled.
+        """
         now_s = self._clock.monotonic()
         # A failure takes longer than a success, so a part of a peer's first results would look too good.
         incomplete = {target.node for target, state in self._states.items() if not state.has_result}

@@ -71,11 +71,11 @@ class ProducerIds:
 
     @property
     def has_any(self) -> bool:
-        """Whether `take` has an id to give."""
+        """Whether a producer id is available without waiting."""
         return self._next < self._end or self._following is not None
 
     async def wait_for_any(self) -> None:
-        """Waits until `has_any`. Raises COORDINATOR_LOAD_IN_PROGRESS if no block comes in time."""
+        """Waits until a producer id is available. Raises COORDINATOR_LOAD_IN_PROGRESS if no block comes in time."""
         deadline = self._clock.monotonic() + WAIT_S
         while not self.has_any:
             self._request_block()

@@ -100,9 +100,11 @@ class BrokerLifecycle:
         health_report: Callable[[], HealthReport | None],
         stored_registration: Callable[[], BrokerRegistration | None],
     ) -> None:
-        """`metadata_offset` returns the last metadata offset that this node has published. `on_directory_unreported` is
-        called if a failed directory cannot be reported to the controller in time. `cordoned_directories` is reported
-        once the metadata.version supports it. `stored_registration` also sees metadata that is not published yet."""
+        """Creates the lifecycle of a broker that has not registered yet. `metadata_offset` returns the last metadata
+        offset that this node has published. `on_directory_unreported` is called if a failed directory cannot be
+        reported to the controller in time. `cordoned_directories` is reported once the metadata.version supports it.
+        `stored_registration` also sees metadata that is not published yet.
+        """
         self._identity = identity
         self._channel = channel
         self._clock = clock
@@ -117,7 +119,7 @@ class BrokerLifecycle:
         self._stored_registration = stored_registration
         self._health_report = health_report
         self.impairment: Impairment | None = None
-        """The verdict in the controller's last response, which may concern another broker."""
+        """The impaired broker, if any, named in the controller's last heartbeat response. It may be another broker."""
         self._intact_logs: IntactLogs | None = None
         self._reported_full: Set[Uuid] = frozenset()
         self._state = BrokerState.NOT_RUNNING
@@ -164,7 +166,7 @@ class BrokerLifecycle:
         await asyncio.shield(self._caught_up)
 
     async def wait_until_unfenced(self) -> None:
-        """Says that this node is ready to serve, and waits until the cluster knows."""
+        """Tells the controller that this broker is ready to serve, and waits until it is unfenced."""
         self._is_ready = True
         self._wake.set()
         await asyncio.shield(self._unfenced)
@@ -181,7 +183,7 @@ class BrokerLifecycle:
             self._wake.set()
 
     def on_disk_full(self) -> None:
-        """Called for every rejected write, so only a change causes a heartbeat."""
+        """Triggers a heartbeat if the set of full log directories has changed. Called for every rejected write."""
         if self._full_directories() != self._reported_full:
             self._wake.set()
 
@@ -275,8 +277,11 @@ class BrokerLifecycle:
             self._on_directory_unreported(directory)
 
     def _on_registration_lost(self) -> None:
-        """Lets a broker stop that was unregistered, or replaced by another process: it has nothing left to hand
-        over. One that is starting may have registered with another quorum (raft/second_quorum.py)."""
+        """Handles STALE_BROKER_EPOCH, which means that this broker was unregistered or replaced by another process.
+
+        A broker in controlled shutdown stops, since it has nothing left to hand over. A starting broker registers
+        again, since it may have registered with another quorum (raft/second_quorum.py).
+        """
         if self._state is BrokerState.STARTING:
             self._is_registered = False
         elif self._state is BrokerState.PENDING_CONTROLLED_SHUTDOWN:
@@ -314,7 +319,10 @@ class BrokerLifecycle:
         return await self._heartbeat()
 
     def _check_epoch_is_own(self) -> None:
-        """Heartbeats name only the epoch, so the controller cannot tell if another quorum has assigned the same one."""
+        """Raises STALE_BROKER_EPOCH if the metadata assigns this broker's epoch to another process.
+
+        Heartbeats carry only the epoch, so the controller cannot tell if another quorum has assigned the same number.
+        """
         stored = self._stored_registration()
         if (
             stored is not None
