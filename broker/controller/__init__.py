@@ -1,4 +1,5 @@
-"""The active controller: pure functions from a view of the cluster and a request to records and a response.
+"""The active controller, which makes the cluster's decisions. Most are pure functions that turn a view of the cluster
+and a request into metadata records and a response. Read `controller.py` first, then `view.py`.
 
 Failure detection. When a broker's heartbeat connection breaks, the controller connects to that broker's listener. A
 refused connection means that the process is gone, and the broker is fenced immediately (`broker_monitor.py`). A hung or

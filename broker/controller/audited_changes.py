@@ -208,7 +208,9 @@ def _created_token(_: Any, response: Any) -> Iterator[Change]:
 
 
 def _token_expiry(action: str, _: Any, response: Any) -> Iterator[Change]:
-    """The request names the token only by its HMAC, which is its password."""
+    """Describes the renewal or expiry of a delegation token. The token itself is not named: the request identifies it
+    only by its HMAC, which is its password.
+    """
     yield change(action, expiry_ms=response.expiry_timestamp_ms)
 
 

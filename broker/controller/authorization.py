@@ -57,7 +57,11 @@ Permitted: TypeAlias = tuple[Message, Finish]
 
 
 def authorize(request: Message, requester: Requester, image: MetadataImage) -> Permitted | None:
-    """Returns None if the request is not about single topics or configurations, or if all of it is allowed."""
+    """Removes the topics or configuration resources that the requester may not change from a request.
+
+    Returns the reduced request and a function that adds the authorization errors to its response. Returns None if
+    everything is allowed, or the request is not authorized per resource.
+    """
     permit = _PERMITS.get(type(request))
     return None if permit is None else permit(request, requester, image)
 
@@ -91,7 +95,9 @@ def _create_topics(request: CreateTopicsRequest, requester: Requester, _: Metada
 
 
 def _delete_topics(request: DeleteTopicsRequest, requester: Requester, image: MetadataImage) -> Permitted | None:
-    """Without the Describe permission, a client learns neither a topic's name nor whether it exists."""
+    """Authorizes each topic of a DeleteTopics request. A client without the Describe permission learns neither a
+    topic's name nor whether it exists.
+    """
     if requester.authorize(Operation.DELETE, ResourceType.CLUSTER, CLUSTER_NAME, log=False):
         return None
     by_id = {topic.topic_id: image.topics.by_id.get(topic.topic_id) for topic in request.topics if topic.name is None}
@@ -190,7 +196,9 @@ def _refuse_config_change(change: ConfigChange, requester: Requester, image: Met
 
 
 def _find_new_dead_letter_topics(change: ConfigChange, image: MetadataImage) -> Iterator[str]:
-    """Leaves out the topic that the group has already, because tools send unchanged settings again."""
+    """Yields the dead letter topic that a change of a group's configuration sets. The group's current one is left out,
+    because tools send unchanged settings again.
+    """
     if change.resource_type != ConfigType.GROUP:
         return
     stored = image.configs.of(ConfigResource(ConfigType.GROUP, change.resource_name)).get(TOPIC_NAME)

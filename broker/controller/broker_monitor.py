@@ -29,9 +29,9 @@ from broker.metadata.registrations import Endpoint
 logger = logging.getLogger(__name__)
 
 TRIES_S: Final = (0.0, 0.02, 0.1, 0.3, 1.0, 3.0)
-"""The pauses before each try to find out whether a broker has died."""
+"""The delays before each connection attempt that tests whether a broker's process has died."""
 FIRST_TRIES_S: Final = (0.0, 0.1, 0.5, 2.0, 10.0, 30.0)
-"""The pauses before each try to reach a broker for the first time."""
+"""The delays before each attempt to connect to a newly unfenced broker for the first time."""
 CONNECT_TIMEOUT_S: Final = 1.0
 
 Accepts = Callable[[str, int, float], Awaitable[bool | None]]
@@ -48,8 +48,9 @@ class MonitoredSessions(Protocol):
         ...
 
     def endpoint_of(self, incarnation: BrokerIncarnation, listener_name: str) -> Endpoint | None:
-        """The broker's endpoint on that listener, or on another if it has none of that name. None unless the broker is
-        unfenced in this incarnation."""
+        """Returns the broker's endpoint for the named listener, or another of its endpoints if it lacks that listener.
+        Returns None unless this incarnation is registered and unfenced.
+        """
         ...
 
     def last_heartbeat_s(self, incarnation: BrokerIncarnation) -> float | None: ...
@@ -67,10 +68,12 @@ class MonitoringController(Protocol):
 
 
 class BrokerMonitor:
-    """Implements Publisher as well, to learn which brokers serve."""
+    """Fences a broker as soon as its listener refuses connections. It is also a metadata publisher, to learn which
+    brokers are unfenced.
+    """
 
     def __init__(self, node_id: int, controller: MonitoringController, listener_name: str, accepts: Accepts) -> None:
-        """`listener_name` is the listener on which brokers reach each other."""
+        """Creates the monitor. `listener_name` names the inter-broker listener."""
         self._node_id = node_id
         self._sessions = controller.sessions
         self._listener_name = listener_name
@@ -78,7 +81,7 @@ class BrokerMonitor:
         self._connections: dict[BrokerIncarnation, dict[MonitoredConnection, None]] = {}
         self._checks: dict[BrokerIncarnation, asyncio.Task[None]] = {}
         self._serving: dict[int, BrokerIncarnation] = {}
-        """The brokers that serve according to the metadata, without the one in this process."""
+        """The unfenced brokers by id, except the one in this process."""
         self._reached: set[BrokerIncarnation] = set()
         self._first_tries: dict[BrokerIncarnation, asyncio.Task[None]] = {}
         controller.add_leadership_listener(self._on_leadership)

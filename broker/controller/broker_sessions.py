@@ -49,7 +49,9 @@ class BrokerSessions:
         session_timeout_s: float,
         local_incarnation: Uuid | None,
     ) -> None:
-        """`local_incarnation` is that of the broker in this process; see Controller."""
+        """Creates the session table. `local_incarnation` is the incarnation id of the broker in this process, if
+        any.
+        """
         self._controller = controller
         self._quorum = quorum
         self._clock = clock
@@ -62,19 +64,19 @@ class BrokerSessions:
         self._claim_offset = -1
         self._registration_offsets: dict[int, int] = {}
         self.full_directories: dict[int, frozenset[Uuid]] = {}
-        """Only brokers with a full disk have an entry."""
+        """The ids of the full log directories, by broker id. Brokers without a full disk have no entry."""
         self.reported_logs = ReportedLogs(clock)
         self.impaired = ImpairedBrokers(controller, quorum, clock, node_id, session_timeout_s)
 
     def begin(self, image: MetadataImage) -> None:
-        """The controller is about to become active with this image."""
+        """Starts a session for each unfenced broker in the image, when the controller becomes active."""
         self._claim_offset = image.offset
         self._registration_offsets.clear()
         self._heartbeats.begin(image.cluster, self._clock.monotonic())
         self._end_previous_session(image)
 
     def end(self) -> None:
-        """The controller is no longer active."""
+        """Drops all sessions and reports, when the controller stops being active."""
         self._registration_offsets.clear()
         self.full_directories.clear()
         self.impaired.clear()
@@ -124,8 +126,9 @@ class BrokerSessions:
         return (yield from brokers.register_broker(self._controller.view, request, context))
 
     def _is_replaced(self, existing: BrokerRegistration, request: BrokerRegistrationRequest) -> bool:
-        """Whether the process that registered before is dead although its session lasts. It is if its connection is
-        broken and the new process holds its log directories, which are locked."""
+        """Whether a new process may replace the registered one before its session expires. The old process is known to
+        be dead if its connection is broken and the new one holds its log directories, which are locked.
+        """
         is_same_place = not set(existing.directories).isdisjoint(request.log_dirs)
         return is_same_place and self._heartbeats.is_lost(existing.id, existing.epoch)
 
@@ -191,7 +194,9 @@ class BrokerSessions:
             self.full_directories.pop(broker_id, None)
 
     def _move_leaders_off_full_disks(self, broker_id: int) -> Steps[None]:
-        """Runs after each heartbeat, because topics are created and other replicas catch up while a disk is full."""
+        """Moves the leaderships on the broker's full disks to other replicas. Runs after each heartbeat, because topics
+        are created and other replicas catch up while a disk is full.
+        """
         records = yield from leadership.full_disk_records(self._controller.view, broker_id)
         if records:
             yield from self._controller.append(ControllerResult(records, None), f"a disk of broker {broker_id} is full")

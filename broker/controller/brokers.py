@@ -61,9 +61,12 @@ FIRST_VERSION_WITH_PREVIOUS_EPOCH: Final = 3
 
 
 class RegistrationContext(NamedTuple):
-    """`next_offset` is that of the next record to be written, and becomes the epoch of a new incarnation.
-    `has_valid_session` says that the broker of this id has sent a heartbeat within its session timeout.
-    `voter_directory` is the directory id of the voter with this id, if there is one."""
+    """The controller state that handling a BrokerRegistration request needs.
+
+    `next_offset` is the offset of the next metadata record, and becomes the epoch of a new incarnation.
+    `has_valid_session` is whether a broker with this id has sent a heartbeat within its session timeout.
+    `voter_directory` is the directory id of the voter with this id, if there is one.
+    """
 
     request_version: int
     next_offset: int
@@ -202,8 +205,11 @@ def _check_features(image: MetadataImage, request: BrokerRegistrationRequest, kr
 def _previous_incarnation_records(
     view: ControllerView, new: RegisterBrokerRecord, previous: BrokerRegistration | None, restart: Restart
 ) -> Steps[list[VersionedRecord]]:
-    """Returns records that take the previous incarnation out of the ISRs. It is no longer eligible either where it may
-    have lost records: by an unclean shutdown, or with a log directory. `view` has the new registration."""
+    """Returns records that remove a restarted broker's previous incarnation from the ISRs.
+
+    The broker also stops being an eligible leader replica wherever it may have lost records, by an unclean shutdown or
+    the loss of a log directory. `view` already has the new registration.
+    """
     broker_id = new.broker_id
 
     def may_lead(partition: PartitionRegistration) -> bool:
@@ -229,8 +235,11 @@ def _previous_incarnation_records(
 
 
 def _is_of_restore(registration: BrokerRegistration) -> bool:
-    """Whether a restore has written this. Only its clean shutdown file shows that the broker was restored too: the
-    directory id of a voter is chosen by the operator, and a formatted node may have it as well."""
+    """Whether the registration was written by a restore from a backup.
+
+    Only the clean shutdown file shows that the broker itself was restored too: the operator chooses a voter's directory
+    id, so a newly formatted node may have the same one.
+    """
     return not registration.listeners
 
 

@@ -1,4 +1,4 @@
-"""Tracks the replicas that an election by the longest log waits for, and which of them provably lost nothing.
+"""Tracks the candidates for an election by the longest log, and which of them provably lost no records.
 
 Kafka forgets a replica that restarts uncleanly. Here it becomes a candidate, for as long as the partition acknowledges
 no further record. Its proof has to be renewed at every restart, so one that another controller has handled ends it.
@@ -21,7 +21,9 @@ class Restart(NamedTuple):
     is_clean: bool
     intact: IntactLogs | None
     had_log_recovery: bool
-    """False after Apache Kafka or an older release. They leave no proof, and their data opens as it would there."""
+    """Whether the previous incarnation reported on its logs after a crash. Apache Kafka and older releases do not: they
+    leave no proof of intact logs, so their data opens as it would there.
+    """
 
     def has_kept(self, topic_id: Uuid, partition: int) -> bool:
         intact = self.intact
@@ -48,7 +50,9 @@ def update_candidates(
     restart: Restart | None,
     partition: tuple[Uuid, int],
 ) -> list[Candidate]:
-    """Adds the replicas that are leaving the ISR and ELR. `cluster` already has the registration of the restart."""
+    """Returns a partition's election candidates: the `known` ones, and the replicas that are `leaving` the ISR and ELR.
+    `cluster` must already have the restarted broker's new registration.
+    """
     epochs = {each.broker_id: each.intact_epoch for each in known}
     for each in leaving:
         is_restarting = restart is not None and each == restart.broker_id

@@ -88,7 +88,7 @@ def _changes(
 
 
 def _known_quotas(entity: Mapping[str, str | None]) -> frozenset[str]:
-    """Returns the quotas that may be set for such an entity."""
+    """Validates a quota entity, and returns the names of the quotas that may be set for it."""
     if not entity:
         raise _invalid("An entity has a user, a client id or an address.")
     for kind, name in entity.items():

@@ -56,8 +56,11 @@ class NodeConfigRules:
 
     @staticmethod
     def is_known(resource_type: int, key: str) -> bool:
-        """Whether a key that is in the metadata log counts. Keys that another release has left on a topic or group do
-        not, because they would make every later change fail (KafkaConfigSchema). Brokers may have keys of any name."""
+        """Whether this release recognizes a configuration key found in the metadata log.
+
+        Unknown keys that another release has left on a topic or group are ignored, because they would make every later
+        change fail (KafkaConfigSchema). Brokers may have keys of any name.
+        """
         if resource_type == ResourceType.BROKER:
             return True
         if resource_type == ResourceType.CLIENT_METRICS:
@@ -66,8 +69,9 @@ class NodeConfigRules:
 
     @staticmethod
     def is_list(resource_type: int, key: str) -> bool:
-        """Whether values can be appended to the key. For client metrics and groups they cannot, as in
-        Kafka."""
+        """Whether the key is a list that supports APPEND and SUBTRACT. Keys of client metrics and groups never do, as
+        in Kafka.
+        """
         found = _KEYS.get(resource_type, {}).get(key)
         return found is not None and found.type is Type.LIST and resource_type != ResourceType.GROUP
 
@@ -79,7 +83,11 @@ class NodeConfigRules:
     def inherited_value(
         self, resource: ConfigResource, key: str, broker: Mapping[str, str], cluster: Mapping[str, str]
     ) -> str | None:
-        """Only the broker that forwards a change knows its file; see `incremental_alter_configs.py` of the handlers."""
+        """Returns the value that a resource inherits for a key that it does not set; None for the built-in default.
+
+        Another broker's properties file is unknown here, so that broker resolves such values before it forwards a
+        change (`incremental_alter_configs.py` of the handlers).
+        """
         if resource.type == ResourceType.TOPIC:
             return self.topic_value(key, {}, broker, cluster)
         static = self._layers.static
@@ -100,7 +108,9 @@ class NodeConfigRules:
     def effective_topic_config(
         self, topic: Mapping[str, str], broker: Mapping[str, str], cluster: Mapping[str, str]
     ) -> list[EffectiveConfig]:
-        """Unlike in DescribeConfigs, a value's source is that of the synonym that was set."""
+        """Returns every topic key with its effective value and source. Unlike in DescribeConfigs, the source is the
+        level at which the key or any synonym was set.
+        """
         config_layers = self._layers_with(cluster, broker)
         key = tuple(sorted(topic.items()))
         configs = self._effective.get(key)

@@ -128,7 +128,7 @@ def _find_list(view: ControllerView, resource: ConfigResource, key: str, operati
 
 
 def set_records(view: ControllerView, resource: ConfigResource, operations: Operations) -> list[VersionedRecord]:
-    """Returns the records of the configuration of a resource that is being created."""
+    """Validates the initial configuration of a new resource, and returns its records."""
     new_values = {
         key: operate(view.rules, resource.type, key, operation, value, None)
         for key, (operation, value) in operations.items()

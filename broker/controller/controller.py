@@ -119,7 +119,9 @@ class ControllerRequestContext(NamedTuple):
     requester: str
     charge: Charge
     is_application: bool
-    """Whether the sender of CreateTopics lacks Alter on the cluster, so that the minimum of replicas applies."""
+    """Whether this is a CreateTopics request from a client without Alter on the cluster, to which
+    `barnabas.topic.min.replicas` applies.
+    """
 
 
 class _DeferredResponse(NamedTuple):
@@ -144,9 +146,12 @@ class Controller:
         local_incarnation: Uuid | None = None,
         is_known_config: ConfigFilter | None = None,
     ) -> None:
-        """`local_incarnation` is that of the broker in this process, which is alive as long as this controller is. An
-        earlier incarnation with this node's id is dead, because this process holds the log directories, so its session
-        need not expire first."""
+        """Creates a standby controller.
+
+        `local_incarnation` is the incarnation id of the broker in this process, which is alive as long as this
+        controller is. An earlier incarnation with this node's id is dead, because this process holds the log
+        directories, so its session need not expire first.
+        """
         self._settings = settings
         self._rules = rules
         self._quorum = quorum
@@ -184,8 +189,9 @@ class Controller:
 
     @property
     def image(self) -> MetadataImage:
-        """The speculative image: the committed one plus all that was appended. It means nothing while the controller is
-        inactive."""
+        """The speculative metadata image: the committed image plus all records appended since. Valid only while the
+        controller is active.
+        """
         return self._image
 
     def add_leadership_listener(self, listener: Callable[[], None]) -> None:
@@ -285,9 +291,10 @@ class Controller:
         *,
         is_application: bool = False,
     ) -> Reply:
-        """Queues the request; usually it starts immediately. The future gets the response once the records are
+        """Queues a request, and returns a future for its response. The future gets the response once the records are
         published here, or an ApiError. `requester` is the principal, for requests that depend on it. `charge` is called
-        for created and deleted partitions."""
+        for created and deleted partitions.
+        """
         reply: Reply = asyncio.get_running_loop().create_future()
         if self._is_active:
             request_context = ControllerRequestContext(version, requester, charge, is_application)
@@ -333,7 +340,9 @@ class Controller:
             self._deferred.append(_DeferredResponse(offset, reply, outcome.response))
 
     def _last_deferred_offset(self) -> int:
-        """Even a read-only request has seen uncommitted changes, and must wait for them."""
+        """Returns the offset that the last pending response waits for, or -1. A read-only request must wait for it too,
+        because it has seen uncommitted changes.
+        """
         return self._deferred[-1].offset if self._deferred else -1
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
@@ -358,7 +367,9 @@ class Controller:
         )
 
     def append(self, outcome: ControllerResult[Any], reason: str) -> Steps[int]:
-        """Replays the records into the speculative image and has them written. Returns the offset of the last one."""
+        """Applies the records to the speculative image and appends them to the metadata log. Returns the last
+        offset.
+        """
         records = outcome.records
         assert not outcome.is_atomic or len(records) <= MAX_RECORDS_PER_BATCH
         last_offset = -1
@@ -443,7 +454,9 @@ _WITH_DEADLINE: Final = (
 
 
 def _is_late(request: Message) -> bool:
-    """Whether the request's timeout is already over. An empty request cannot time out."""
+    """Whether the request has timed out on arrival, because its timeout is zero or less. An empty request never
+    does.
+    """
     if not isinstance(request, _WITH_DEADLINE) or request.timeout_ms > 0:
         return False
     requested = request.topic_partitions if isinstance(request, ElectLeadersRequest) else request.topics

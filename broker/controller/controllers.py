@@ -1,4 +1,5 @@
-"""The registrations of controllers, by which nodes find them and features are raised (KIP-919).
+"""Registers and unregisters controllers (KIP-919). Nodes use the registrations to find controllers and to check feature
+upgrades.
 
 Counterpart: the parts about controllers of ClusterControlManager.
 """

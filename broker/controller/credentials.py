@@ -21,7 +21,7 @@ from protocol.schema import Message
 def handle(
     view: ControllerView, request: Message, version: int, requester: str, clock: Clock, random: Random
 ) -> ControllerResult[Message] | Steps[ControllerResult[Message]]:
-    """`requester` is the principal that asks."""
+    """Handles a request about SCRAM credentials or delegation tokens. `requester` is the sender's principal."""
     now_ms = clock.wall_ms()
     if isinstance(request, AlterUserScramCredentialsRequest):
         return alter_user_scram_credentials(view, request)

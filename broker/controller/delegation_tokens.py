@@ -88,7 +88,7 @@ def renew_delegation_token(
 def expire_delegation_token(
     view: ControllerView, request: ExpireDelegationTokenRequest, requester: str, now_ms: int
 ) -> ControllerResult[ExpireDelegationTokenResponse]:
-    """A negative period ends the token at once, also one that has expired."""
+    """Handles ExpireDelegationToken. A negative period removes the token at once, even if it has already expired."""
     try:
         token_id, token = _find_token(view, _settings(view), request.hmac)
         _check_renewer(token, requester)
@@ -105,7 +105,7 @@ def expire_delegation_token(
 
 
 def remove_expired_tokens(view: ControllerView, now_ms: int) -> ControllerResult[bool]:
-    """The response says whether there are more."""
+    """Returns records that remove expired delegation tokens. The result's response is True if more remain."""
     tokens = view.image.delegation_tokens.tokens
     expired = [token_id for token_id, token in tokens.items() if has_expired(token, now_ms)]
     records: list[VersionedRecord] = []
@@ -116,7 +116,9 @@ def remove_expired_tokens(view: ControllerView, now_ms: int) -> ControllerResult
 
 
 def revoke_tokens(view: ControllerView, principals: Set[str]) -> list[VersionedRecord]:
-    """Removes the tokens that these users own or have requested. A super user could read the HMACs of all tokens."""
+    """Returns records that remove the delegation tokens which these users own or have requested. If one is a super
+    user, all tokens are removed, because that user could read every HMAC.
+    """
     has_super_user = not principals.isdisjoint(view.settings.super_users)
     records: list[VersionedRecord] = [
         (RemoveDelegationTokenRecord(token_id=token_id), 0)

@@ -60,7 +60,9 @@ def add_min_isr_changes(view: ControllerView, result: ControllerResult[Response]
 
 
 def _guaranteed_min_isr(view: ControllerView, topic_name: str) -> int:
-    """Without ELR, each leader may have a minimum of its own."""
+    """Returns the min.insync.replicas that the controller can rely on for a topic. Without ELR that is 1, because each
+    leader may have its own setting.
+    """
     return view.min_insync_replicas(topic_name) if view.image.features.is_elr_enabled else 1
 
 

@@ -24,7 +24,7 @@ logger = logging.getLogger(__name__)
 T = TypeVar("T")
 
 Steps: TypeAlias = Generator[None, None, T]
-"""Work that can be interrupted wherever it yields. It returns its result."""
+"""The type of an interruptible operation: a generator that yields wherever it may pause, and returns its result."""
 
 
 class _Job(NamedTuple):
@@ -38,7 +38,7 @@ class ControllerEventQueue:
         self._jobs: deque[_Job] = deque()
         """The queued operations. The first may have started."""
         self._is_running = False
-        """Whether a step is being done in this moment."""
+        """Whether an operation is executing right now, further up the call stack."""
         self._next_iteration: asyncio.Handle | None = None
 
     def add(self, steps: Steps[None], give_up: Callable[[], None] = lambda: None) -> None:
@@ -76,7 +76,7 @@ class ControllerEventQueue:
             self._next_iteration = asyncio.get_running_loop().call_soon(self._work)
 
     def _run_slice(self, steps: Steps[None], end_s: float) -> bool:
-        """Continues with the work. Returns False if the slice is over before it is done."""
+        """Runs an operation until it ends or until `end_s`, and logs its errors. Returns whether it has ended."""
         try:
             return run_until(steps, self._clock, end_s)
         except ApiError as error:

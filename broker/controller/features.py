@@ -42,7 +42,9 @@ class UpgradeType(IntEnum):
 
 
 class FeatureContext(NamedTuple):
-    """`supported` are the levels that this controller serves; `kraft_version` is Raft's present level."""
+    """What UpdateFeatures needs besides the metadata: the levels that this controller supports, Raft's current
+    kraft.version, and the request's version.
+    """
 
     supported: Mapping[str, VersionRange]
     kraft_version: int
@@ -50,7 +52,9 @@ class FeatureContext(NamedTuple):
 
 
 class FeatureUpdate(NamedTuple):
-    """`new_kraft_version` is to be given to Raft, to be checked or upgraded, before the records are appended."""
+    """The outcome of UpdateFeatures. If `new_kraft_version` is set, Raft must validate or apply that level before the
+    records are appended.
+    """
 
     response: UpdateFeaturesResponse
     new_kraft_version: int | None

@@ -21,7 +21,9 @@ from broker.metadata.image_records import VersionedRecord
 from broker.metadata.partitions import PartitionRegistration
 
 HANDOVER_MAX_S: Final = 3.0
-"""More leaderships move in larger steps, because a service manager waits only so long for a stop."""
+"""The maximum duration of a gradual handover. A broker with many leaderships uses larger steps, because a service
+manager limits the time for a stop.
+"""
 
 
 class _Schedule(NamedTuple):
@@ -37,7 +39,9 @@ class GradualHandovers:
     def next_step(
         self, view: ControllerView, broker: BrokerIncarnation, now_s: float
     ) -> Steps[list[VersionedRecord] | None]:
-        """Returns the elections that are due, which may be none. Returns None once the shutdown is to begin."""
+        """Returns the records of the leader elections now due for a stopping broker, possibly none. Returns None when
+        the handover is over and the controlled shutdown should begin.
+        """
         cluster = view.image.cluster
         stopping = {broker.id} | {
             key for key, each in self._schedules.items() if each.epoch == cluster.broker_epoch(key)

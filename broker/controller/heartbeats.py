@@ -59,7 +59,9 @@ class BrokerHeartbeats:
         entry.is_heard = True
 
     def is_silent(self, broker_id: int, epoch: int) -> bool:
-        """Whether the broker's session is all that suggests that it is alive, or has ended too."""
+        """Whether the broker may be dead: this controller has had no heartbeat from it, its connection is broken, or
+        its session has ended.
+        """
         entry = self._brokers.get(BrokerIncarnation(broker_id, epoch))
         return entry is None or not entry.is_heard or entry.is_lost or entry.contact_time_s is None
 
@@ -116,7 +118,9 @@ class BrokerHeartbeats:
         self._entry(broker_id, epoch).metadata_offset = offset
 
     def begin_controlled_shutdown(self, broker_id: int, epoch: int, offset: int) -> None:
-        """`offset` is that of the last record that moves the broker's leaderships. The first offset given counts."""
+        """Records that the broker's controlled shutdown has begun. `offset` is the last record that moves its
+        leaderships. Later calls do not change it.
+        """
         entry = self._entry(broker_id, epoch)
         if entry.controlled_shutdown_offset < 0:
             entry.controlled_shutdown_offset = offset

@@ -28,9 +28,11 @@ logger = logging.getLogger(__name__)
 
 DEMOTION_S: Final = 180.0
 RESIGN_INTERVAL_S: Final = 60.0
-"""An impaired controller that is elected again so soon stays, and moves its leaderships itself."""
+"""The minimum time between resignations of an impaired controller. If it is elected again sooner, it stays active and
+moves its broker's leaderships itself.
+"""
 VERDICTS_PER_ROUND: Final = 3
-"""While no report has news, the brokers are judged at most this often during one heartbeat of each."""
+"""How often the health reports are evaluated per round of heartbeats from all brokers, while none has changed."""
 
 
 class _ReceivedReport(NamedTuple):
@@ -41,7 +43,11 @@ class _ReceivedReport(NamedTuple):
     summary: object
 
     def drop_restarted_peers(self, cluster: ClusterImage) -> HealthReport:
-        """A broker's epoch is the offset of its registration. A sender without that has probed the earlier process."""
+        """Returns the report without the probes of brokers that have restarted without the sender knowing.
+
+        A broker's epoch is the offset of its registration, so a sender whose metadata ends before it has probed the
+        earlier process.
+        """
         current = (each for each in self.report.listeners if cluster.broker_epoch(each.node) <= self.metadata_offset)
         return replace(self.report, listeners=tuple(current))
 
@@ -59,7 +65,9 @@ class ImpairedBrokers:
         self._resigned_s = -math.inf
         self._unjudged_reports = 0
         self._left_isrs: dict[Impairment, set[tuple[Uuid, int]]] = {}
-        """An impaired broker leaves each ISR only once. If it catches up, it evidently can follow there."""
+        """The partitions from whose ISR each impaired broker has been removed. It is removed only once, because
+        catching up again shows that it can follow that partition.
+        """
         self._impairments: dict[int, Impairment] = {}
         self.demoted: dict[int, float] = {}
         """When each demoted broker last had symptoms."""
@@ -71,7 +79,9 @@ class ImpairedBrokers:
         self._impairments = {}
 
     def choose_impairment(self, receiver: int) -> Impairment | None:
-        """Returns the one for a heartbeat's response."""
+        """Returns the impairment to report in a heartbeat response to `receiver`: its own, or else any other
+        broker's.
+        """
         return self._impairments.get(receiver) or next(iter(self._impairments.values()), None)
 
     def on_heartbeat(
@@ -131,7 +141,9 @@ class ImpairedBrokers:
                 del self.demoted[node]
 
     def _hand_over(self, impairment: Impairment, reports: Reports, *, is_local: bool) -> Steps[None]:
-        """`is_local` says whether the broker is on this controller's machine."""
+        """Moves the leaderships of an impaired broker to other replicas. If the broker is on this controller's machine
+        (`is_local`), the controller may resign instead.
+        """
         if impairment != self._impairments.get(impairment.node):
             return
         if is_local and self._should_resign(impairment, reports):

@@ -23,9 +23,11 @@ from protocol.extensions.node_health import (
 )
 
 SLOWER_FACTOR: Final = 10
-"""A hung disk must be this much slower than every disk of the other machines, which may be just as overloaded."""
+"""How many times slower than every disk of the other machines a disk must be to count as the fault. Those disks may be
+just as overloaded.
+"""
 WITNESSES_MIN: Final = 2
-"""If only one broker fails to reach another, the fault may be its own."""
+"""The minimum number of failed probes for a verdict. If only one fails, the fault may be at either end."""
 _NEEDED_BY_LEADERS: Final = (ListenerRole.REPLICATION, ListenerRole.CLIENTS)
 
 Reports = Mapping[int, HealthReport]
@@ -35,7 +37,7 @@ class Evidence:
     """The current reports of the active brokers, indexed so that judging all of them takes linear time."""
 
     def __init__(self, machines: Mapping[int, Machine], reports: Reports, after_ms: int) -> None:
-        """`machines` has all active brokers. A fault counts once it has lasted `after_ms`."""
+        """Indexes the reports. `machines` maps every active broker to its machine. A fault counts after `after_ms`."""
         self._machines = machines
         self._after_ms = after_ms
         self._reports = {node: report for node, report in reports.items() if node in machines}
@@ -72,8 +74,9 @@ class Evidence:
         return found
 
     def has_symptoms(self, node: int, ignored: Collection[Machine] = ()) -> bool:
-        """Whether any report speaks against the broker, even if that is too little for a verdict. Those of the
-        `ignored` machines do not count."""
+        """Whether any report suggests that the broker is impaired, even if that is too little for a verdict. Probes
+        from the `ignored` machines do not count.
+        """
         if node in self._reports and (self._has_hung_disk(node) or self._judge_outgoing(node, ignored)):
             return True
         return any(
@@ -110,7 +113,9 @@ class Evidence:
         return None
 
     def _judge_outgoing(self, node: int, ignored: Collection[Machine] = ()) -> Impairment | None:
-        """Such a broker can neither follow, nor complete the transactions that it coordinates."""
+        """Returns an impairment if the broker cannot connect to any other broker, although the others can. It can then
+        neither follow leaders nor complete the transactions that it coordinates.
+        """
         probes = self._list_outgoing(node)
         if not self._are_all_unreachable(probes):
             return None
@@ -142,8 +147,9 @@ def summarize(report: HealthReport, after_ms: int) -> object:
 
 
 def can_elect_without(nodes: Set[int], voters: Collection[int], following: Collection[int], reports: Reports) -> bool:
-    """Whether the other voters form a majority. `following` are those that fetch the metadata log, which does not show
-    that they accept connections."""
+    """Whether the quorum can elect a leader without `nodes`. Only voters count that are `following` the metadata log
+    and whose controller listener is not reported as unreachable.
+    """
     closed = {
         each.node
         for witness, report in reports.items()

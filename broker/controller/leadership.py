@@ -126,13 +126,13 @@ def leader_and_isr_records(
 
 
 def records_without(view: ControllerView, broker_id: int) -> Steps[list[VersionedRecord]]:
-    """Returns the changes of all partitions that the broker is in sync for, as it leaves them."""
+    """Returns records that remove the broker from every ISR, and elect new leaders where it leads."""
     partitions = yield from concerned_partitions(view.image, has_in_sync(broker_id))
     return (yield from leader_and_isr_records(view, partitions, broker_to_remove=broker_id))
 
 
 def reported_log_records(view: ControllerView, reports: LogReports) -> Steps[list[VersionedRecord]]:
-    """Returns the elections that a broker's reports allow by now."""
+    """Returns the records of the leader elections that a broker's reports of its log ends now make possible."""
     partitions = []
     for report in reports.logs:
         topic = view.image.topics.by_id.get(report.topic_id)
@@ -168,10 +168,11 @@ def full_disk_records(view: ControllerView, broker_id: int) -> Steps[list[Versio
 def impaired_broker_records(
     view: ControllerView, impairment: Impairment, left_isrs: set[tuple[Uuid, int]], others: Collection[Impairment] = ()
 ) -> Steps[list[VersionedRecord]]:
-    """Returns records that move the broker's leaderships to replicas that can commit.
+    """Returns records that move an impaired broker's leaderships to replicas that can commit writes.
 
     If it cannot follow, it also leaves each ISR that keeps its minimum without it. Those partitions are added to
-    `left_isrs`, and it does not leave them again. The `others` of its machine cannot take over."""
+    `left_isrs`, and it does not leave them again. The `others` of its machine cannot take over.
+    """
     broker_id = impairment.node
     impaired = {broker_id, *(each.node for each in others)}
     records = []

@@ -32,7 +32,9 @@ SHORT_WAIT_S: Final = 3.0
 
 
 class Completeness(Enum):
-    """The guarantee for the elected log. Unless it is COMPLETE, the election is stored as a loss."""
+    """How complete the elected replica's log is known to be. Any value but COMPLETE is recorded as a possible data
+    loss.
+    """
 
     COMPLETE = "it has every acknowledged record"
     LONGEST = "no replica has more, but all may have lost records"
@@ -43,16 +45,18 @@ class ElectionState(NamedTuple):
     """The controller's knowledge of one partition without a leader. Replicas are named by their broker ids."""
 
     replicas: tuple[int, ...]
-    """In order of preference."""
+    """All replicas of the partition, in order of preference as leader."""
     live: Collection[int]
     reports: Mapping[int, LogReport]
-    """Only those of live replicas."""
+    """The log ends that the live replicas have reported, by broker id."""
     members: Collection[int]
     """The replicas that had all acknowledged records when they stopped."""
     intact: Collection[int]
-    """The members that provably still have them."""
+    """The replicas in `members` that provably still have all acknowledged records."""
     fallback: int | None
-    """The last leader, unless an eligible replica had stopped before it: that one did not share its failure."""
+    """The last leader, which may be elected uncleanly after the long wait. None if an eligible replica stopped before
+    it, and so did not share its failure.
+    """
     waited_s: float
 
 
@@ -104,10 +108,12 @@ def choose_leader(
 
 
 def _is_replaceable(broker_id: int, state: ElectionState) -> bool:
-    """Whether to pass this replica over, because its end looks damaged and another member's log is as complete.
+    """Whether to skip a replica in the election, because its log's end looks damaged and another former ISR or ELR
+    member has an equally complete log.
 
     A flipped bit in the last offset can make a log seem the longest, with a gap before its last batch. Compaction
-    leaves gaps too, but only among old records, so no member's log would end within such a gap."""
+    leaves gaps too, but only among old records, so no member's log would end within such a gap.
+    """
     report = state.reports[broker_id]
     if report.suspect_end == UNKNOWN:
         return False

@@ -76,7 +76,7 @@ class PartitionChange:
         self._partition = partition
         self._is_alive = is_acceptable_leader or self._cluster.is_active
         self._assigned: dict[int, Uuid] = {}
-        """The directories in which brokers now report their replicas."""
+        """The new log directory of each replica that this change assigns, by broker id."""
         self.election = ElectionType.ONLINE
         self.isr: tuple[int, ...] = partition.isr
         self.replicas: tuple[int, ...] = partition.replicas
@@ -84,7 +84,9 @@ class PartitionChange:
         self.adding: tuple[int, ...] = partition.adding_replicas
         self.recovery_state = partition.leader_recovery_state
         self.ineligible_replicas: tuple[int, ...] = ()
-        """Replicas that may have lost records, such as by an unclean shutdown."""
+        """The replicas to keep out of the ELR because they may have lost records, for example in an unclean
+        shutdown.
+        """
         self._elr: tuple[int, ...] = partition.elr
         self.restart: Restart | None = None
         self._compares_logs = view.reported_logs is not None and can_compare_logs(self._cluster, partition.replicas)
@@ -135,13 +137,18 @@ class PartitionChange:
 
     @property
     def _is_isr_stale(self) -> bool:
-        """Without ELR the stored ISR cannot be empty, so it keeps replicas that are only candidates."""
+        """Whether the stored ISR of a leaderless partition lists replicas that are only election candidates. That
+        happens without ELR, where the stored ISR cannot be empty.
+        """
         before = self._partition
         return bool(before.isr) and not before.has_leader and before.pending_election is not None
 
     def _empty_doubtful_isr(self) -> None:
-        """Hands no partition to brokers that may all be dead. They could acknowledge records as far as the metadata
-        knows, so the partition would depend on the last of them."""
+        """Empties the target ISR if it is stale, or if it shrinks to brokers that may all be dead.
+
+        Otherwise the metadata would say that those brokers could acknowledge records, and the partition would depend on
+        the last of them.
+        """
         if self._is_isr_stale:
             self.isr = ()
             self.ineligible_replicas = self._partition.isr
@@ -240,7 +247,9 @@ class PartitionChange:
         return self.election in (ElectionType.UNCLEAN, ElectionType.FORCED)
 
     def _note_loss(self, leader: int) -> None:
-        """The leader's log defines the partition from now on, so no other replica counts as complete."""
+        """Records that electing `leader` may lose records, and clears the ELR and the candidates: the leader's log
+        defines the partition from now on.
+        """
         assert self._view.reported_logs is not None
         before = self._partition
         report = None if before.has_leader else self._reports(before.leader_epoch)[0].get(leader)
@@ -251,7 +260,9 @@ class PartitionChange:
         self._candidates = []
 
     def _complete_last_loss(self) -> None:
-        """An operator can force an election before the new leader has reported its log."""
+        """Fills in the end offset of the last recorded loss, once the leader reports its log. It is unknown if an
+        operator forced the election before that report.
+        """
         if self._losses and (last := self._losses[-1]).end_offset == UNKNOWN:
             report = self._reports(last.leader_epoch)[0].get(self._partition.leader)
             if report is not None:
@@ -276,8 +287,11 @@ class PartitionChange:
         self._elr = tuple(replica for replica in candidates if self._keeps_log(replica))
 
     def _keeps_log(self, replica: int) -> bool:
-        """A broker deletes the log of a removed replica. It replaces a log in a missing directory by an empty one,
-        unless the partition waits for that log."""
+        """Whether the replica still has its log after this change.
+
+        A broker deletes the log of a removed replica. It replaces a log in a missing directory with an empty one,
+        unless the partition is waiting for that log.
+        """
         if replica not in self._partition.replicas or replica not in self.replicas:
             return False
         return not (self.isr and self._is_directory_missing(replica))
@@ -446,8 +460,9 @@ class Reassignment(NamedTuple):
 
 
 class ReassignmentRevert(NamedTuple):
-    """The state that a partition reverts to when its reassignment is cancelled. It `is_unclean` if only added replicas
-    are in sync, because a replica that may lack records then has to lead."""
+    """The replicas and ISR that a partition returns to when its reassignment is cancelled. `is_unclean` is set if only
+    added replicas are in sync, so that a replica that may lack records has to lead.
+    """
 
     replicas: tuple[int, ...]
     isr: tuple[int, ...]

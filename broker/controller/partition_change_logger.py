@@ -30,17 +30,19 @@ from protocol.schema import Message
 logger = logging.getLogger(__name__)
 
 LINES_MAX: Final = 10
-"""The most lines of each kind in a period."""
+"""The maximum number of log lines for each kind of change in one period."""
 PERIOD_S: Final = 10.0
 GROUPS_MAX: Final = 5
 """The summary line names this many of the largest groups of changes."""
 
 
 class _ChangeCategory:
-    """Changes of one kind. `summary` is a format for their number."""
+    """Logs the first partition changes of one kind in each period, and counts the rest for a summary line."""
 
     def __init__(self, summary: str, group: str, level: int = logging.INFO) -> None:
-        """`group` is a format for the values that changes have in common."""
+        """Creates a category from two formats for its summary line: `summary` takes the number of changes, and `group`
+        the values that a group of changes shares.
+        """
         self._summary = summary
         self._group = group
         self._level = level
@@ -48,8 +50,11 @@ class _ChangeCategory:
         self._rest: Counter[tuple[object, ...]] = Counter()
 
     def log_change(self, line: str, *values: object) -> None:
-        """`line` is a format for the topic and the number of the partition, which come first, and for `values`. Changes
-        without a line are counted by their values, so that no text is made for them."""
+        """Logs one change, or only counts it once the period's lines are used up.
+
+        `line` is a format for `values`, which begin with the topic and the partition. Counted changes are grouped by
+        the remaining values.
+        """
         if self._lines < LINES_MAX:
             self._lines += 1
             logger.log(self._level, line, *values)
@@ -93,7 +98,9 @@ class PartitionChangeLogger:
         self._period: asyncio.TimerHandle | None = None
 
     def on_records(self, before: MetadataImage, records: Iterable[VersionedRecord], reason: str) -> Steps[None]:
-        """`before` is the image that the records change; `reason` says why the controller makes them."""
+        """Logs the leader changes and reassignments in `records`. `before` is the image that they change, and `reason`
+        says why the controller writes them.
+        """
         for record, _ in records:
             yield
             if not isinstance(record, PartitionChangeRecord):
@@ -208,7 +215,7 @@ def _format_ids(brokers: Sequence[int]) -> str:
 
 
 def reason_of(request: Message) -> str:
-    """Says why a request changes partitions."""
+    """Returns the reason to log for the partition changes that a request causes."""
     match request:
         case BrokerHeartbeatRequest() if request.want_shut_down:
             return f"broker {request.broker_id} is about to stop"

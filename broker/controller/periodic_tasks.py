@@ -24,13 +24,13 @@ from protocol.metadata.log import NoOpRecord
 logger = logging.getLogger(__name__)
 
 STALL_THRESHOLD_S: Final = 1.0
-"""A timer that fires later than this shows that the whole process stalled, and that heartbeats may be unread."""
+"""How late the timer must fire to show that the whole process stalled, so that heartbeats may be unread."""
 TIMER_MARGIN_S: Final = 0.001
-"""A session expires just after its deadline."""
+"""The delay added to a session's deadline for the timer, because a session expires only after its deadline."""
 
 
 class TaskIntervals(NamedTuple):
-    """All in seconds. An interval of None switches its task off."""
+    """The timing of the controller's periodic tasks, in seconds. An interval of None disables its task."""
 
     broker_session_timeout_s: float = 9.0
     max_idle_interval_s: float | None = 0.5
@@ -38,7 +38,9 @@ class TaskIntervals(NamedTuple):
     unclean_election_interval_s: float | None = 300.0
     token_check_interval_s: float | None = None
     is_disk_full: Callable[[], bool] = lambda: False
-    """NoOpRecords pause while this holds: they would use up the disk's reserve within days."""
+    """Returns whether the disk is full. No NoOpRecords are written then, as they would use up its reserve within
+    days.
+    """
 
 
 class PeriodicTasks:
@@ -59,11 +61,11 @@ class PeriodicTasks:
         self._next_token_check_s = 0.0
 
     def on_append(self) -> None:
-        """The controller has written something, so the log is not idle."""
+        """Restarts the idle interval, because the controller has appended records."""
         self._last_append_s = self._clock.monotonic()
 
     def begin(self) -> None:
-        """The controller has become active."""
+        """Schedules the periodic tasks, when the controller becomes active."""
         now_s = self._clock.monotonic()
         self._next_balance_s = now_s + (self._timing.leader_imbalance_check_interval_s or math.inf)
         self._next_unclean_election_s = now_s + (self._timing.unclean_election_interval_s or math.inf)
@@ -71,7 +73,7 @@ class PeriodicTasks:
         self.schedule()
 
     def end(self) -> None:
-        """The controller is no longer active."""
+        """Stops the periodic tasks, when the controller stops being active."""
         self._is_running = False
         self._cancel_timer()
 

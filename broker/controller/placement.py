@@ -54,7 +54,7 @@ class ReplicaPlacer:
         uses_stopping: bool = False,
         listener: str = "",
     ) -> None:
-        """`listener` is the name of the one between brokers."""
+        """Creates a placer for the cluster's brokers. `listener` names the inter-broker listener."""
         brokers = list(cluster.brokers.values())
         self._topology = topology = Topology({each.id: each.rack for each in brokers}, list_hosts(brokers, listener))
         if uses_stopping:
@@ -73,8 +73,9 @@ class ReplicaPlacer:
         return len(self._usable)
 
     def place(self, partition_count: int, replication_factor: int) -> Iterator[list[int]]:
-        """Returns the replicas of new partitions, preferred leader first, which are placed one by one. Raises
-        INVALID_REPLICATION_FACTOR if they cannot be placed."""
+        """Returns an iterator over the replica lists of the new partitions, each with the preferred leader first.
+        Raises INVALID_REPLICATION_FACTOR if there are too few brokers.
+        """
         racks = self._racks
         if replication_factor <= 0:
             raise ApiError(
@@ -100,7 +101,9 @@ class ReplicaPlacer:
         )
 
     def _spread(self, brokers: Iterable[BrokerRegistration], replication_factor: int) -> list[int]:
-        """Returns over how many of these brokers, of their machines and of their racks one partition can spread."""
+        """Returns the numbers of distinct brokers, machines and racks that one partition can use among these
+        brokers.
+        """
         ids = [each.id for each in brokers]
         counts = len(ids), self._topology.count_machines(ids), self._topology.count_racks(ids)
         return [min(each, replication_factor) for each in counts]
@@ -144,7 +147,7 @@ class _Broker(NamedTuple):
 
 
 class _Brokers:
-    """Brokers in a ring in which machines take turns. The ring turns by one between rounds."""
+    """A ring of brokers, ordered so that machines alternate. Its starting point advances by one in each round."""
 
     def __init__(self, brokers: list[_Broker], random: Random) -> None:
         self._ring = _interleave_machines(sorted(brokers, key=lambda broker: broker.id))

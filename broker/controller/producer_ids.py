@@ -1,5 +1,5 @@
-"""Blocks of producer ids. The record that takes a block is committed before any of its ids is given out, so no id is
-given twice.
+"""Allocates blocks of producer ids to brokers. A block's record is committed before any of its ids is used, so no id is
+issued twice.
 
 Counterpart: ProducerIdControlManager (KIP-730).
 """

@@ -24,9 +24,11 @@ REPLACED_DIRECTORIES_MAX: Final = 100
 def check_not_replaced(
     image: MetadataImage, existing: BrokerRegistration, request: BrokerRegistrationRequest, voter_directory: Uuid | None
 ) -> Steps[None]:
-    """Raises ApiError if the request is from replaced directories that the cluster no longer needs. It needs them while
-    they have the node's vote. It also needs them if a partition waits for them and the address is unchanged, as after a
-    start without the right disk."""
+    """Rejects the registration of a broker whose log directories have been replaced, by raising ApiError.
+
+    Replaced directories may return if they still hold the node's vote in the quorum. They may also return at an
+    unchanged address if a leaderless partition waits for them, as after a start with the wrong disk.
+    """
     if not existing.has_replaced(request.log_dirs) or voter_directory in request.log_dirs:
         return
 
@@ -41,7 +43,7 @@ def check_not_replaced(
 
 
 def list_replaced_directories(existing: BrokerRegistration, directories: list[Uuid]) -> tuple[Uuid, ...]:
-    """Returns the replaced directories for the registration that follows `existing`."""
+    """Returns the ids of the replaced log directories to store when the broker registers again with `directories`."""
     known = {*existing.directories, *existing.replaced_directories}
     # A restore writes registrations without listeners. Their directories are up to date, and have yet to start.
     if existing.listeners and known.isdisjoint(directories):

@@ -30,12 +30,13 @@ if TYPE_CHECKING:
     from broker.security.authorizer import Authorizer
 
 HANDLED_BY_RAFT: Final = frozenset({apis.DESCRIBE_QUORUM, apis.ADD_RAFT_VOTER, apis.REMOVE_RAFT_VOTER})
-"""Brokers forward these too."""
+"""The APIs that brokers forward to the controller, but that Raft answers."""
 CHANGES_OF_ACLS: Final = frozenset({apis.CREATE_ACLS, apis.DELETE_ACLS})
-"""A node without an authorizer rejects these."""
+"""The APIs that change ACLs. A node without an authorizer rejects them."""
 _CHARGED: Final[dict[int | None, int]] = {apis.CREATE_TOPICS: 6, apis.DELETE_TOPICS: 5, apis.CREATE_PARTITIONS: 3}
-"""CreateTopics, DeleteTopics and CreatePartitions count against the controller mutation quota. From these versions on a
-request over the quota is rejected; older clients are throttled instead."""
+"""The APIs that count against the controller mutation quota, each with the first version in which a request over the
+quota is rejected. Older clients are throttled instead.
+"""
 
 
 class ControllerRequests:
@@ -48,7 +49,7 @@ class ControllerRequests:
         authorizer: Authorizer | None = None,
         required_acls: Mapping[int, tuple[RequiredAcl, ...]] | None = None,
     ) -> None:
-        """`required_acls` has the ACLs that each API requires for the whole request."""
+        """Creates the entry point. `required_acls` maps each API key to the ACLs that the request as a whole needs."""
         self._authorizer = authorizer
         self._required_acls = required_acls or {}
         self._quota = quota
@@ -68,8 +69,9 @@ class ControllerRequests:
         self._controller.add_leadership_listener(listener)
 
     def handle(self, request: Message, version: int, origin: Origin) -> asyncio.Future[Message]:
-        """Starts the request at once. The future has the response, or ApiError: NOT_CONTROLLER where this controller is
-        not active."""
+        """Authorizes and starts a request, and returns a future for its response. The future fails with ApiError, such
+        as NOT_CONTROLLER if this controller is not active.
+        """
         if request.SPEC.key in HANDLED_BY_RAFT:
             return self.handle_raft(request, version, origin)
         authorizer = self._authorizer
@@ -115,7 +117,7 @@ class ControllerRequests:
         origin: Origin,
         connection: MonitoredConnection,
     ) -> asyncio.Future[Message]:
-        """Answers a heartbeat that has come over the connection, which is watched from then on."""
+        """Handles a broker's heartbeat, and from then on monitors its connection to detect the broker's death."""
         try:
             self._check(request, origin)
         except ApiError as error:
@@ -125,7 +127,9 @@ class ControllerRequests:
         return self._controller.handle(request, version, origin.principal)
 
     def handle_raft(self, request: Message, version: int, origin: Origin) -> asyncio.Future[Message]:
-        """Raft answers, also where this node does not lead: such a response names the error itself."""
+        """Authorizes a request and passes it to Raft. If this node is not the leader, the response carries the
+        error.
+        """
         key = request.SPEC.key
         assert key is not None
         try:

@@ -157,7 +157,9 @@ def _create_topic(
 
 
 def _check_new_name(view: ControllerView, name: str, folders: Mapping[str, str] | None) -> None:
-    """`folders` has the topics by the folders of their logs, where the file system is case-insensitive."""
+    """Raises ApiError unless a new topic may have this name. On a case-insensitive file system, `folders` maps the
+    lowercase names of the existing topics to their real names.
+    """
     if name == CLUSTER_METADATA_TOPIC:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"{name} is the cluster's own log and cannot be created.")
     existing = view.image.topics.by_name
@@ -281,7 +283,7 @@ def _place(
 
 
 def _new_partition(view: ControllerView, replicas: Sequence[int]) -> PartitionRegistration | None:
-    """Returns None if no replica is alive."""
+    """Returns a new partition with the active replicas as its ISR, led by the first of them; None if none is active."""
     cluster = view.image.cluster
     isr = tuple(broker_id for broker_id in replicas if cluster.is_active(broker_id))
     if not isr:
@@ -342,7 +344,7 @@ class _ResponseConfigs:
 
 
 class _TopicReference(NamedTuple):
-    """A topic as a deletion names it, by its name or by its id."""
+    """A topic as a DeleteTopics request identifies it: by name or by id."""
 
     name: str | None
     topic_id: Uuid

@@ -93,7 +93,7 @@ class ConfigRules(ListRules, Protocol):
     def effective_topic_config(
         self, topic: Mapping[str, str], broker: Mapping[str, str], cluster: Mapping[str, str]
     ) -> Sequence[EffectiveConfig]:
-        """Returns every topic key, sorted by name."""
+        """Returns every topic key with its effective value and source, sorted by name."""
         ...
 
 
@@ -106,12 +106,12 @@ class ControllerSettings(NamedTuple):
     voter_ids: tuple[int, ...] = ()
     """The controllers of a static quorum. Their ids count as registered."""
     tokens: TokenSettings | None = None
-    """None where there are no delegation tokens."""
+    """The settings of delegation tokens; None if they are disabled."""
     ignores_letter_case: bool = False
     """Whether this node's file system is case-insensitive."""
     election_wait_s: float = 30.0
     revokes_tokens: bool = False
-    """Whether a user's delegation tokens end with its password."""
+    """Whether changing or deleting a user's password removes the user's delegation tokens."""
     super_users: Set[str] = frozenset()
     inter_broker_listener: str = "PLAINTEXT"
 
@@ -123,7 +123,9 @@ class ControllerView(NamedTuple):
     full_directories: Mapping[int, Set[Uuid]] = {}
     """The log directories that each broker reported as full in its last heartbeat. They are not in the metadata."""
     silent_brokers: Set[int] = frozenset()
-    """Unfenced brokers that may be dead: this controller has had no heartbeat from them, or has lost them since."""
+    """The unfenced brokers that may be dead: this controller has had no heartbeat from them, or their connection
+    broke.
+    """
     reported_logs: ReportedLogs | None = None
     demoted_brokers: Mapping[int, float] = {}
     """The brokers that are impaired or were recently, with the time of their last symptom."""
@@ -134,7 +136,9 @@ class ControllerView(NamedTuple):
         return full is not None and partition.directory(broker_id) in full
 
     def rank_as_leader(self, partition: PartitionRegistration, broker_id: int) -> tuple[bool, float]:
-        """Sorts healthy replicas first, then demoted ones by how long they have been well, and full ones last."""
+        """Returns a sort key for leader candidates: healthy replicas first, then demoted ones (longest without symptoms
+        first), and replicas on full disks last.
+        """
         return self.is_full(partition, broker_id), self.demoted_brokers.get(broker_id, -math.inf)
 
     def avoided_brokers(self) -> set[int]:
@@ -190,7 +194,9 @@ class ActiveController(Protocol):
     def resign(self) -> None: ...
 
     def do(self, steps: Steps[None]) -> None:
-        """Queues the work. It may raise ApiError, and is dropped if this controller is no longer active."""
+        """Queues an operation on the controller's event queue. It may raise ApiError, and is dropped if the controller
+        stops being active.
+        """
         ...
 
     def append(self, outcome: ControllerResult[Any], reason: str) -> Steps[int]:
@@ -232,7 +238,7 @@ def check_broker_epoch(image: MetadataImage, broker_id: int, broker_epoch: int) 
 
 
 class MetadataQuorum(Protocol):
-    """The Raft quorum as the controller knows it."""
+    """The interface of the Raft quorum that the controller uses."""
 
     @property
     def log_end_offset(self) -> int:
@@ -255,5 +261,7 @@ class MetadataQuorum(Protocol):
         ...
 
     def upgrade_kraft_version(self, epoch: int, kraft_version: int, validate_only: bool) -> None:
-        """Raises ApiError if a voter does not support the level."""
+        """Upgrades the quorum's kraft.version, or only validates the upgrade. Raises ApiError if a voter does not
+        support the level.
+        """
         ...
