@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Final
 
 MEMORY_SCORE: Final = 500
-"""When memory runs out, the OOM killer should choose the child rather than the node."""
+"""The `oom_score_adj` of a child process, so that the OOM killer chooses it rather than the node."""
 
 
 def lower_priority(niceness: int) -> None:

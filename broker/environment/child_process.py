@@ -60,7 +60,7 @@ def _spawn(
 
 
 class ChildProcess:
-    """A running child and the node's end of its channel, which never blocks."""
+    """A running child process, and the node's non-blocking end of the socket to it."""
 
     def __init__(self, executor: Executor, process: subprocess.Popen[bytes], channel: socket.socket) -> None:
         self.process = process
@@ -72,7 +72,7 @@ class ChildProcess:
         self._received: asyncio.Queue[Any] = asyncio.Queue()
         self._is_closed = False
         self.on_message: Callable[[Any], None] = self._received.put_nowait
-        """An owner that does not call `receive` replaces this callback."""
+        """Called with each message from the child. By default it queues the message for `receive`."""
         self.on_broken: Callable[[], None] = lambda: None
         """Called when the child has closed its end, normally by exiting."""
         channel.setblocking(False)
@@ -116,7 +116,7 @@ class ChildProcess:
         return await self._executor.run(self.process.wait)
 
     async def kill(self) -> int:
-        """Returns the exit code once the process is gone."""
+        """Kills the child, waits until it has exited, and returns its exit code."""
         self.process.kill()
         self.close()
         return await self.wait()

@@ -74,7 +74,7 @@ def _describe(error: Exception) -> str:
 
 
 def _receive() -> CompactionJob | float:
-    """Returns a job, or a new rate limit."""
+    """Waits for the node's next message: a compaction job, or a new rate limit in bytes per second."""
     try:
         request: CompactionJob | float = receive_from_node()[0]
     except (EOFError, OSError):

@@ -43,13 +43,15 @@ class Compactor(Protocol):
 
     @property
     def is_gone(self) -> bool:
-        """Whether it has died."""
+        """Whether the compactor's process has exited."""
         ...
 
     async def begin(self, job: CompactionJob) -> None: ...
 
     async def report(self) -> Report:
-        """Returns the next report of the pass. It is over after a CompactionResult or CompactionError."""
+        """Waits for the next report of the compaction pass. The pass ends with a CompactionResult, or raises
+        CompactionError.
+        """
         ...
 
     def limit(self, bytes_per_second: float) -> None:

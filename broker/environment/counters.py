@@ -65,13 +65,13 @@ class RequestStats:
         self.errors: defaultdict[int, int] = defaultdict(int)
         """Occurrences of each error code in responses, including NONE."""
         self.parked = 0
-        """How many requests wait now."""
+        """The number of requests whose response is currently delayed."""
         self.queue = DurationHistogram()
         self.local = DurationHistogram()
         self.remote = DurationHistogram()
         self.total = DurationHistogram()
         self.waits = 0
-        """How many requests have waited."""
+        """The total number of requests whose response has been delayed."""
         self.response_queue = DurationHistogram()
         self.response_send = DurationHistogram()
         self.throttled: DurationHistogram | None = None
@@ -114,7 +114,7 @@ class TopicStats:
     bytes_in: int = 0
     bytes_out: int = 0
     debugging_bytes_out: int = 0
-    """The part of `bytes_out` that brokers have read, for repairs and to measure lag."""
+    """The part of `bytes_out` that brokers fetched for repairs and to measure lag."""
     bytes_rejected: int = 0
     converted: int = 0
     """The number of recompressed records."""
@@ -160,7 +160,7 @@ class TopicsStats:
             self._forgotten.append((topic, stats))
 
     def take_forgotten(self) -> list[tuple[str, TopicStats]]:
-        """Returns the last topics that were dropped since the previous call, with their final counts."""
+        """Returns the topics dropped since the previous call, at most `FORGOTTEN_MAX`, with their final counts."""
         forgotten = list(self._forgotten)
         self._forgotten.clear()
         return forgotten

@@ -29,7 +29,7 @@ class _Host:
     addresses: list[str] | None = None
     lookup: Future[list[str]] | None = None
     is_stale: bool = False
-    """Whether DNS has failed since `addresses` were resolved."""
+    """Whether a lookup has failed or timed out since `addresses` were resolved."""
 
     @property
     def is_resolving(self) -> bool:
@@ -48,7 +48,7 @@ class Resolver:
         self._threads = threading.Semaphore(LOOKUPS_MAX)
 
     def is_resolving(self, name: str) -> bool:
-        """Tells whether callers are waiting for DNS, because there is no address to fall back on."""
+        """Whether a lookup of the name is running and no earlier address is known, so that callers have to wait."""
         host = self._hosts.get(name)
         return host is not None and host.addresses is None and host.is_resolving
 
@@ -93,7 +93,7 @@ class Resolver:
         return lookup
 
     def _run_lookup(self, name: str, host: _Host, lookup: Future[list[str]]) -> None:
-        """Stores the result itself, because all callers may have given up by then."""
+        """Resolves a name on its own thread, and stores the addresses in `host` even if all callers have given up."""
         try:
             addresses = self._getaddrinfo(name)
         except (OSError, ValueError) as error:
@@ -112,4 +112,4 @@ class Resolver:
 
 
 resolver: Final = Resolver()
-"""DNS is the same for all nodes of a process. Simulated nodes have addresses only, and never use it."""
+"""The resolver that all nodes in this process share. Simulated nodes use only addresses, and never call it."""

@@ -27,7 +27,9 @@ class FileRange:
     __slots__ = ("disk", "file", "position", "size")
 
     def __init__(self, file: ReadableFile, position: int, size: int, disk: str = "") -> None:
-        """`disk` names the log directory whose threads read the range if it is not in the page cache."""
+        """Creates a range of `size` bytes at `position`. `disk` names the log directory whose threads read it if it is
+        not in the page cache.
+        """
         self.file = file
         self.position = position
         self.size = size
@@ -52,5 +54,5 @@ class FileRange:
         return self.file.pread_nowait(size, self.position + offset)
 
     def read(self, offset: int, size: int) -> Buffer:
-        """Returns the same as `read_nowait`, but waits for the disk. The event loop must not call it."""
+        """Returns `size` bytes at `offset` of the range, blocking on the disk. Must not be called on the event loop."""
         return self.file.pread(size, self.position + offset)

@@ -15,12 +15,14 @@ from typing import Final
 from protocol.native import native
 
 REFERENCES_PER_STEP: Final = 20_000
-"""About two milliseconds."""
+"""How many object references one marking step follows, which takes about two milliseconds."""
 
 
 def collect_in_steps(roots: list[object]) -> Iterator[None]:
-    """Frees all garbage, also if it is frozen, and freezes the survivors. No other collection may run meanwhile.
-    Without the C extension it takes one step."""
+    """Runs a full garbage collection, yielding between steps, and freezes the surviving objects.
+
+    Frozen garbage is freed too. No other collection may run meanwhile. Without the C extension, it is all one step.
+    """
     gc.disable()  # The youngest generation holds the objects found so far.
     try:
         gc.freeze()

@@ -22,26 +22,29 @@ NEW: Final = 3_000
 although requests leave almost no garbage."""
 NEVER: Final = 2**30
 OLD: Final = 2_000
-"""The number of old objects that are scanned again, which takes a millisecond or two."""
+"""The number of surviving objects above which they are frozen. Scanning this many takes a millisecond or two."""
 FULL_COLLECTION_S: Final = 600.0
 MANY: Final = 10_000
-"""More young objects than this are frozen unscanned: a scan would take too long, and most belong to a response in
-progress."""
+"""The number of young objects from which they are frozen without a scan. A scan would take too long, and most belong to
+a response in progress.
+"""
 MUCH: Final = 5_000
-"""This many more blocks of memory are worth a periodic collection. Most blocks have fewer than 100 bytes."""
+"""The minimum growth, in memory blocks, that justifies a periodic full collection. Most blocks are under 100 bytes."""
 TOO_MUCH: Final = 3_000_000
-"""The growth that justifies a full collection at any time."""
+"""The minimum growth, in memory blocks, that triggers a full collection without waiting for the periodic one."""
 
 
 class GcScheduler:
-    """Replaces Python's own full collections while the loop runs. Only the owner of the process may use it."""
+    """Schedules garbage collections in place of Python's own full collections. It changes process-wide settings, so a
+    node that is embedded in another program must not use it.
+    """
 
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
         self._is_due = False
         self.is_collecting_all = False
         self._known = blocks_in_use()
-        """Memory in use after the last full collection."""
+        """The number of memory blocks in use after the last full collection."""
 
     def start(self) -> None:
         gc.set_threshold(NEW, NEVER, NEVER)
@@ -49,7 +52,7 @@ class GcScheduler:
         self._loop.call_later(FULL_COLLECTION_S, self._collect_periodically)
 
     def _on_collection(self, phase: str, info: dict[str, int]) -> None:
-        """A GC callback: it can run at any point and on any thread."""
+        """Schedules a scan of the survivors after each young collection. As a GC callback, it can run on any thread."""
         if phase == "stop" and info["generation"] == 0 and not (self._is_due or self._loop.is_closed()):
             self._is_due = True
             self._loop.call_soon_threadsafe(self._collect_old)

@@ -20,14 +20,14 @@ logger = logging.getLogger(__name__)
 class KnownStore(msgspec.Struct, frozen=True, omit_defaults=True):
     url: str
     id: str = ""
-    """Empty if the URL is new."""
+    """The id of the store last seen at this URL; empty if the URL is new."""
     former_id: str = ""
-    """The store that this one has replaced at `replaced_ms`, for as long as that is reported."""
+    """The id of the store that was replaced at `replaced_ms`. Kept for as long as the replacement is reported."""
     replaced_ms: int = 0
     metadata_records: tuple[tuple[int, int, int], ...] = ()
-    """Of a backup: the offset, epoch and timestamp of the records that this broker's last points name."""
+    """The offset, epoch and timestamp of the metadata records that this broker's last backup points refer to."""
     is_encrypted: bool = False
-    """Of a backup. An empty store does not show it."""
+    """Whether the backup at this URL is encrypted, which cannot be told from an emptied store."""
 
 
 class KnownStoreFile:
@@ -44,7 +44,9 @@ class KnownStoreFile:
                 self.store = found
 
     async def observe(self, store_id: str, now_ms: int, window_ms: float) -> None:
-        """Adopts the store, and keeps the former one's id until it is back or the window has passed."""
+        """Records the id of the store now at the URL. If it has changed, the former id is kept until that store is back
+        or `window_ms` has passed.
+        """
         known = self.store
         if store_id not in (known.id, known.former_id):
             await self.remember(store_id, known.former_id or known.id, now_ms)

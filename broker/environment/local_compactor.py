@@ -26,7 +26,7 @@ class LocalCompactor:
         self._lane = environment.executor.lane("compaction")
         self._steps: Generator[Report | None, None, None] | None = None
         self._pauses_s: list[float] = []
-        """The throttle's pauses. The pass takes them after its step, so that no thread sleeps."""
+        """The pauses that the throttle has requested. They are awaited after each step, so that no thread sleeps."""
         self._throttle = Throttle(math.inf, self._clock.monotonic, self._pauses_s.append)
 
     @property

@@ -19,7 +19,7 @@ T = TypeVar("T")
 
 
 class LocalStoreClient:
-    """Runs each job on the node's executor. By default a folder store is on the node's own files."""
+    """Runs object store jobs on the node's executor. By default, a store in a folder uses the node's file system."""
 
     def __init__(self, environment: Environment, opener: Callable[[StoreLocation], ObjectStore] | None = None) -> None:
         self._executor = environment.executor

@@ -61,9 +61,10 @@ _PACKAGES = sorted(((package, name) for name, packages in SUBSYSTEMS.items() for
 
 
 def parse_levels(texts: Iterable[str]) -> dict[str, int]:
-    """Returns the level of each subsystem, and that of all others as ROOT, from texts such as `info,raft=debug`.
+    """Parses log level settings such as `info,raft=debug` into a level per subsystem. The key ROOT holds the default.
 
-    Later levels win. Raises ConfigError."""
+    Later levels win. Raises ConfigError.
+    """
     levels: dict[str, int] = {}
     for part in (part.strip() for text in texts for part in text.split(",")):
         if not part:
@@ -107,10 +108,7 @@ def gap_line(writer: logging.Handler | logging.Formatter) -> Callable[[int], str
 
 
 def set_level(subsystem: str, level: int | None) -> None:
-    """Changes the level of a subsystem.
-
-    The level of ROOT is that of all subsystems that have none of their own. With None a subsystem has none of its own
-    any more."""
+    """Changes the log level of a subsystem. With None, it follows the default level again, which is that of ROOT."""
     if subsystem == ROOT:
         assert level is not None
         logging.getLogger().setLevel(level)

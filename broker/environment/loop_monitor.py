@@ -34,7 +34,9 @@ class LoopMonitor:
 
     @property
     def responsive_s(self) -> float:
-        """The time since the loop last stalled. Right after a stall, other callbacks may run before the timer."""
+        """The seconds since the event loop last stalled. It is 0 while the timer is overdue, because other callbacks
+        may run first after a stall.
+        """
         now_s = self._clock.monotonic()
         return 0.0 if now_s - self._due_s > STALL_S else now_s - self._stalled_s
 

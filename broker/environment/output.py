@@ -28,7 +28,7 @@ DRAIN_TIMEOUT_S: Final = 2.0
 
 
 class NonBlockingOutput(io.TextIOBase):
-    """A text stream whose `write` never waits. A line is written once it has ended."""
+    """A text stream whose `write` never blocks. A background thread writes each line once it is complete."""
 
     def __init__(self, fd: int) -> None:
         self.format_gap: Callable[[int], str] = _format_gap
@@ -38,7 +38,7 @@ class NonBlockingOutput(io.TextIOBase):
         self._unfinished = ""
         self._lines: deque[bytes] = deque()
         self._waiting_bytes = 0
-        """How many bytes `_lines` has, and the lines that are being written."""
+        """The number of bytes that are queued or being written."""
         self._left_out = 0
         self._written_bytes = 0
         self._is_refused = False

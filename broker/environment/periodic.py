@@ -14,7 +14,7 @@ from typing import Final
 logger = logging.getLogger(__name__)
 
 INTERVAL_MAX_S: Final = 86_400.0
-"""The longest interval. Timers of the event loop have no use for 292 million years."""
+"""The longest interval of a periodic job. Longer ones are capped, because settings can be as high as 2^63 ms."""
 
 Job = Callable[[], Awaitable[None] | None]
 

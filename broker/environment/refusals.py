@@ -1,4 +1,5 @@
-"""The bounded table of what a node has refused or dropped, and the rule for what keeps happening. Pure.
+"""Counts the requests and records that a node has refused or dropped, and decides which refusals keep recurring. The
+table has a size limit. Pure.
 
 Events with short pauses form a burst. Something keeps happening while one burst lasts, as with a client that retries,
 or while bursts return, as with a crash loop or a scheduled job. It is over once the next event is overdue.
@@ -17,22 +18,24 @@ from protocol.extensions.refusals import NAME_CHARACTERS_MAX, Refusal, RefusalKe
 
 ROWS_PER_KIND: Final = 64
 ROWS_PER_OWNER: Final = 16
-"""One user or group must not displace all others."""
+"""The maximum number of rows of one kind per user and group, so that one cannot displace all others."""
 REPETITIONS: Final = 5
 ATTEMPT_S: Final = 2.0
-"""One attempt of a client can consist of several requests."""
+"""Refusals within this time count as one attempt, because a client's attempt can consist of several requests."""
 BURST_MIN_S: Final = 20.0
 BURST_PAUSE_S: Final = 30.0
 OVERDUE_PAUSES: Final = 3
 WORKING_S: Final = 600.0
-"""How long a client counts as working. It spreads its lookups over its connections, five minutes apart at most."""
+"""How long a client counts as working after a success. It spreads its lookups over its connections, at most five
+minutes apart.
+"""
 PERIOD_S: Final = 900.0
-"""The unit of the longer times. A lower `barnabas.lag.stuck.ms` replaces it."""
+"""The length of the periods in which the retention of rows is given. A lower `barnabas.lag.stuck.ms` replaces it."""
 
 
 class _Rule(NamedTuple):
     kept_periods: int = 5
-    """A row is forgotten after so long without an event. The default covers an hourly job."""
+    """The number of periods without an event after which a row is forgotten. The default covers an hourly job."""
     count_min: int = 1
     must_repeat: bool = True
 
@@ -106,7 +109,7 @@ class RefusalTable:
         detail: str = "",
         grace_s: float = 0.0,
     ) -> None:
-        """Counts a refusal. It is no problem until it has been repeated `grace_s` after the first one."""
+        """Counts a refusal. It is not reported as a problem until it has kept recurring for at least `grace_s`."""
         key = _shorten(key)
         now_s = self._monotonic()
         row = self._rows[key.kind].get(key)
@@ -119,7 +122,10 @@ class RefusalTable:
         row.size_bytes = max(row.size_bytes, size_bytes)
 
     def _make_room(self, key: RefusalKey, now_s: float) -> bool:
-        """Active rows stay. Otherwise a client that cycles through many names would never be seen to repeat one."""
+        """Evicts an idle or optional row if the table has no room for `key`. Returns whether there is room.
+
+        Active rows stay. Otherwise a client that cycles through many names would never be seen to repeat one.
+        """
         rows = self._rows[key.kind]
         rivals = [each for each in rows if each.principal == key.principal and each.group == key.group]
         if len(rivals) < ROWS_PER_OWNER:
@@ -175,5 +181,5 @@ def _shorten(key: RefusalKey) -> RefusalKey:
 
 
 def _cut(name: str) -> str:
-    """Also replaces bytes that are not UTF-8, because JSON cannot hold them."""
+    """Truncates a name, and replaces bytes that are not UTF-8, which JSON cannot hold."""
     return name[:NAME_CHARACTERS_MAX].encode(errors="replace").decode()

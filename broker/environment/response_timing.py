@@ -15,7 +15,9 @@ FOLLOWED: Final = 64
 """One in this many requests is sampled."""
 _FIRST_WAIT_S: Final = 0.0005
 _GROWTH: Final = 8
-"""The next poll comes after an eighth of the elapsed time, which is at least as precise as the histogram buckets."""
+"""The divisor for the polling interval: the next poll comes after an eighth of the elapsed time, which is at least as
+precise as the histogram buckets.
+"""
 
 
 class TimedConnection(Protocol):
@@ -44,8 +46,9 @@ class ResponseSendTimer:
     def __init__(
         self, sender: TimedConnection, stats: RequestStats, loop: AbstractEventLoop, place: int | None = None
     ) -> None:
-        """`place` is the response's number in the queue, if it has one. The default is the next number, or none if the
-        queue is empty."""
+        """Starts timing a response. `place` is its sequence number in the connection's response queue. By default it is
+        the next number, and if the queue is empty, the response counts as not queued.
+        """
         self._sender = sender
         self._stats = stats
         self._loop = loop

@@ -15,9 +15,11 @@ from broker.environment.steady_clock import SteadyClock
 from protocol.extensions.safeguards import Reason
 
 STEP_MS: Final = 5 * 60_000
-"""Smaller changes are ordinary corrections."""
+"""The largest change of the wall clock that counts as an ordinary correction rather than a step."""
 TRUSTED_AFTER_S: Final = 3600.0
-"""A machine that wakes from sleep steps too, so a step cannot be doubted forever."""
+"""How long retention ignores a forward step of the wall clock. Waking from sleep causes a real step, so it must be
+accepted eventually.
+"""
 
 
 class RetentionClock(SteadyClock):

@@ -18,12 +18,16 @@ logger = logging.getLogger(__name__)
 LISTED_PER_REASON: Final = 3
 DETAIL_CHARACTERS_MAX: Final = 360
 SHORT_DETAIL_CHARACTERS_MAX: Final = 100
-"""A character takes up to six bytes in JSON."""
+"""The length to which texts are cut if the list would otherwise be too long. A character takes up to six bytes in
+JSON.
+"""
 STRING_BYTES_MAX: Final = 2**15 - 1
 
 
 class Safeguards:
-    """Logs one line when a safeguard becomes active, and one when it ends. Callers may repeat the current state."""
+    """The node's active data safeguards. Logs one line when a safeguard becomes active and one when it ends, even if
+    callers repeat the same state.
+    """
 
     def __init__(self) -> None:
         self._active: dict[Reason, dict[str, str]] = {reason: {} for reason in Reason}
@@ -43,7 +47,9 @@ class Safeguards:
     def replace(
         self, reason: Reason, details: Mapping[str, str], blockages: Mapping[str, Blockage] | None = None
     ) -> None:
-        """Sets all subjects of a reason. The subjects with a blockage are listed first."""
+        """Replaces all active safeguards of one reason with `details`, by subject. Subjects with a blockage are listed
+        first.
+        """
         for subject in [each for each in self._active[reason] if each not in details]:
             self.update(reason, subject, None)
         for subject, detail in details.items():
@@ -56,7 +62,9 @@ class Safeguards:
         return len(self._active[reason])
 
     def listed(self) -> list[Safeguard]:
-        """Returns the first few of each reason, so that the list fits into one string of Kafka's protocol."""
+        """Returns the first few active safeguards of each reason, so that their JSON fits into one Kafka protocol
+        string.
+        """
         for count in range(LISTED_PER_REASON, 0, -1):
             listed = self._first(count, DETAIL_CHARACTERS_MAX)
             if len(to_json(listed)) <= STRING_BYTES_MAX:

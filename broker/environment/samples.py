@@ -44,7 +44,7 @@ class WindowedSum:
         self.total += value
 
     def expire(self, now: float) -> None:
-        """Drops the samples to which nothing was added for as long as all windows last."""
+        """Drops the samples whose last value is older than all windows together."""
         samples = self._samples
         while samples and now - samples[0].last >= self._span:
             self.total -= samples.popleft().sum
@@ -56,5 +56,5 @@ class WindowedSum:
         return now - self._samples[0].start if self._samples else 0.0
 
     def until_oldest_goes(self, now: float) -> float:
-        """Returns for how long the oldest sample counts, if there is one."""
+        """Returns the time until the oldest sample expires. There must be a sample."""
         return self._samples[0].last + self._span - now

@@ -1,7 +1,7 @@
-"""The wall clock without its short steps, for retention and for the times of backup points.
+"""A wall clock that ignores short-lived steps, for retention and for the times of backup points.
 
-After a step it keeps following the monotonic clock, until the new time has lasted as long as the old one had, within
-two limits. A step that looks like a correction has to last only for the lower limit.
+After a step it keeps following the monotonic clock, until the new time has lasted as long as the old one had. That wait
+has a lower and an upper limit. A step that looks like a correction waits only for the lower limit.
 """
 
 from __future__ import annotations
@@ -10,7 +10,9 @@ from broker.environment.environment import Clock
 
 
 class SteadyClock:
-    """A `Clock`. It notices a step only when it is read. Changes of up to `step_ms` are no steps."""
+    """A `Clock` whose wall time follows a step of more than `step_ms` only after the step has lasted a while. It
+    notices steps only when it is read.
+    """
 
     def __init__(self, clock: Clock, step_ms: int, shortest_wait_s: float, longest_wait_s: float) -> None:
         self._clock = clock
@@ -19,10 +21,12 @@ class SteadyClock:
         self._longest_wait_s = longest_wait_s
         self._trusted_s = self._stepped_s = clock.monotonic()
         self._trusted_ms = self._former_ms = self._latest_ms = clock.wall_ms() - int(self._trusted_s * 1000)
-        """All three are differences between the wall clock and the monotonic clock."""
+        """The offset of the wall clock from the monotonic clock: the one in use, the one before the last accepted step,
+        and the last one read.
+        """
         self._is_doubted = False
         self.jumps = 0
-        """The number of steps that it has followed."""
+        """The number of wall clock steps that this clock has accepted."""
 
     @property
     def ignored_ms(self) -> int:
@@ -30,7 +34,9 @@ class SteadyClock:
         return self._latest_ms - self._trusted_ms
 
     def doubt(self) -> None:
-        """Notes that another clock was ahead of this one, so that its next step is probably a correction."""
+        """Makes this clock accept its next step after the shortest wait. Call it when another clock was found to be
+        ahead, so that the step is probably a correction.
+        """
         self._is_doubted = True
 
     def monotonic(self) -> float:

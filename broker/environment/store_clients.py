@@ -36,15 +36,15 @@ COMMAND: Final = "store-for-node"
 IDLE_S: Final = 300.0
 RESTART_PAUSE_S: Final = 0.25
 RESTART_PAUSE_MAX_S: Final = 10.0
-"""The pause before the next start, from the second death in a row on. It doubles with each one."""
+"""The longest pause before the I/O process is restarted. Pauses begin with its second death in a row, and double."""
 _ENVIRONMENT: Final = {"MALLOC_ARENA_MAX": "1"}
-"""Otherwise glibc keeps the freed buffers of each thread apart."""
+"""The environment of the I/O process. It limits glibc to one malloc arena, so that threads share freed buffers."""
 
 logger: Final = logging.getLogger(__name__)
 
 
 class Lane(enum.Enum):
-    """Each lane has its own concurrency limit, so that slow jobs of one kind delay no other kind."""
+    """A kind of object store job. Each kind has its own concurrency limit, so that slow jobs delay no other kind."""
 
     READ = "read"
     COPY = "copy"
@@ -52,12 +52,13 @@ class Lane(enum.Enum):
     CONTROL = "control"
     """Small requests: deletions, listings and checks."""
     BACKUP_CONTROL = "backup-control"
-    """The same for the backup's store, which must not wait for a tiered store that hangs."""
+    """Small requests to the backup's store, which must not wait for a tiered store that hangs."""
 
 
 CONCURRENCY: Final = {Lane.READ: 64, Lane.COPY: 2, Lane.BACKUP: 2, Lane.CONTROL: 4, Lane.BACKUP_CONTROL: 4}
-"""An upload buffers up to three parts, and a read one chunk. These limits bound the memory of the I/O process.
-remote.log.reader.threads limits the reads further."""
+"""The maximum number of concurrent jobs in each lane. An upload buffers up to three parts, and a read one chunk. These
+limits bound the memory of the I/O process. remote.log.reader.threads limits the reads further.
+"""
 
 
 class StoreClient(Protocol):

@@ -25,7 +25,9 @@ from storage.remote.opening import open_store
 from storage.remote.upload_pacer import PACER
 
 UPLOAD_NICENESS: Final = 10
-"""Uploads yield the CPU to the node. Reads do not, because consumers wait for them."""
+"""The nice value of upload threads, so that they yield the CPU to the node. Reads keep their priority, because
+consumers wait for them.
+"""
 _UPLOAD_LANES: Final = ("copy", "backup")
 _MAX_THREADS_PER_LANE: Final = 64
 

@@ -18,15 +18,16 @@ logger = logging.getLogger(__name__)
 T = TypeVar("T")
 
 HAS_SYNC_POOL: Final = hasattr(_native, "new_sync_pool")
-"""It needs the C extension and Linux."""
+"""Whether `SyncPool` is available, which needs the C extension and Linux."""
 
 
 class SyncPool(Generic[T]):
-    """Syncs start in order, and each gets a thread of its own while there are enough."""
+    """A pool of native threads that sync files. Syncs start in order, and run in parallel up to `threads_max`."""
 
     def __init__(self, threads_max: int, on_synced: Callable[[T, int, float], None]) -> None:
-        """`on_synced` gets a sync's owner, its errno or 0, and its duration. Raises OSError if the process has no
-        descriptor or thread left."""
+        """Creates the pool. `on_synced` is called with each sync's owner, its errno or 0, and its duration. Raises
+        OSError if the process has no descriptor or thread left.
+        """
         self._loop = asyncio.get_running_loop()
         self._pool, self._event = _native.new_sync_pool(threads_max)
         self._on_synced = on_synced
@@ -36,7 +37,7 @@ class SyncPool(Generic[T]):
         self._loop.add_reader(self._event, self._take_results)
 
     def start(self, descriptor: int, owner: T) -> None:
-        """`owner` must keep the descriptor open."""
+        """Starts syncing a file. `owner` is passed to `on_synced`, and must keep the descriptor open until then."""
         token = next(self._tokens)
         _native.start_sync(self._pool, descriptor, token)
         self._owners[token] = owner
@@ -55,7 +56,7 @@ class SyncPool(Generic[T]):
             await self._is_idle.wait()
 
     def close(self) -> None:
-        """The threads end with the last reference to this pool."""
+        """Closes an idle pool. Its threads end when the last reference to it is dropped."""
         assert not self._owners
         self._loop.remove_reader(self._event)
 

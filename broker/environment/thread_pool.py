@@ -17,7 +17,9 @@ _Queue: TypeAlias = "SimpleQueue[tuple[ThreadPool, asyncio.Future[Any], Callable
 
 
 class ThreadPool:
-    """Calls start in order. A call whose future is cancelled before that is skipped."""
+    """A pool of threads that returns asyncio futures. Calls start in order, and a call that is cancelled before it
+    starts is skipped.
+    """
 
     def __init__(self, threads_max: int, name: str) -> None:
         self._threads_max = threads_max

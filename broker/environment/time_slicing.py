@@ -41,14 +41,16 @@ def slices(items: Sequence[T], size: int) -> Iterator[Sequence[T]]:
 
 
 def portions(items: Iterable[T], size: int) -> Iterator[list[T]]:
-    """Like `slices`, for any iterable. Building a list of 50,000 items first would itself take too long."""
+    """Yields lists of up to `size` items from any iterable, without first building one list of all, which would take
+    too long for 50,000 items.
+    """
     left = iter(items)
     while some := list(islice(left, size)):
         yield some
 
 
 _began_s: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, float]] = WeakKeyDictionary()
-"""The start of the first slice in the current iteration, per event loop."""
+"""When the first time slice of the current loop iteration began, for each event loop."""
 
 
 def slice_end_s(clock: Clock) -> float:
