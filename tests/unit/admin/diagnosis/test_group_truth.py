@@ -194,7 +194,11 @@ def read_console(cluster):
             app_of(setup, Pages(setup)), UserContext(clients, FakePoller(view), FakeDoctor(), WithoutSeries())
         )
         in_row = rf'(?s)id={GROUP}">.*?<td class="n">(.*?)</td>'
-        places = {"/": in_row, "/groups": in_row, f"/group?id={GROUP}": r'(?s)>Lag</h2>.*?class="now">(.*?)</p>'}
+        places = {
+            "/": in_row,
+            "/groups": in_row,
+            f"/group?id={GROUP}": r'(?s)>Lag</h2>.*?class="now">.*?<b\b[^>]*>(.*?)</b>',
+        }
         lags = {page: strip_tags(re.search(pattern, ask(app, page).text)[1]) for page, pattern in places.items()}
         explanation = re.findall("<li>(.*?)</li>", ask(app, f"/group/explanation?id={GROUP}").text)
     return lags, list(map(strip_tags, explanation))
