@@ -80,7 +80,7 @@ def run_until(steps: Iterator[None], clock: Clock, end_s: float) -> bool:
 
 
 def run_to_completion(steps: Generator[None, None, T]) -> T:
-    """Runs such a generator to completion without pausing, and returns its result."""
+    """Runs an interruptible generator to its end without pausing, and returns its result."""
     while True:
         try:
             next(steps)
@@ -90,13 +90,13 @@ def run_to_completion(steps: Generator[None, None, T]) -> T:
 
 
 async def in_slices(steps: Iterator[None], clock: Clock) -> None:
-    """Runs such a generator, yielding to the event loop between slices."""
+    """Runs an interruptible generator to its end, yielding to the event loop after each time slice."""
     while not run_until(steps, clock, slice_end_s(clock)):
         await asyncio.sleep(0)
 
 
 async def compute_in_slices(steps: Generator[None, None, T], clock: Clock) -> T:
-    """As `in_slices`, for work with a result."""
+    """Runs an interruptible generator, yielding to the event loop after each time slice, and returns its result."""
     results: list[T] = []
 
     def keep_result() -> Iterator[None]:

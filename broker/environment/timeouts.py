@@ -13,13 +13,15 @@ from itertools import islice, takewhile
 from typing import Final, Protocol, TypeAlias
 
 CHECK_INTERVAL_S: Final = 1.0
-"""Clients choose the durations, so an empty queue must not stay for the whole of its own."""
+"""The longest time between checks of a timeout queue. Clients choose the durations, so an empty queue must be dropped
+without waiting for its full duration.
+"""
 RESOLUTION_S: Final = 0.0005
-"""uvloop rounds timers to milliseconds."""
+"""How early a timeout may expire, because uvloop rounds timers to milliseconds."""
 DELAY_SHARE_MAX: Final = 0.1
-"""A short timeout is delayed by no more than this share of it."""
+"""The maximum delay of a timeout, as a fraction of its duration."""
 GROUP_SIZE_MAX: Final = 32
-"""A larger group would save little more, and other requests would wait behind it."""
+"""The most timeouts that are delayed to expire together. More would save little, and hold up other requests."""
 
 
 class Expiring(Protocol):
@@ -31,13 +33,17 @@ Deadlines: TypeAlias = dict[Expiring, float]
 
 class Timeouts:
     def __init__(self, loop: asyncio.AbstractEventLoop, delay_max_s: float = 0.0) -> None:
-        """The first waiter of a group expires up to `delay_max_s` late, with the last one that is due by then."""
+        """Creates the timeout queues. A timeout may be delayed by up to `delay_max_s` to expire together with later
+        ones.
+        """
         self._loop = loop
         self._delay_max_s = delay_max_s
         self._queues: dict[int, Deadlines] = {}
 
     def add(self, waiter: Expiring, timeout_ms: int) -> Deadlines:
-        """Returns the waiter's queue. Removing it from there cancels the timeout."""
+        """Starts a timeout for the waiter, and returns the queue that holds it. Remove the waiter from that queue to
+        cancel.
+        """
         queue = self._queues.get(timeout_ms)
         if queue is None:
             queue = self._queues[timeout_ms] = {}
@@ -61,7 +67,9 @@ class Timeouts:
                 del self._queues[timeout_ms]
 
     def _next_expiry_s(self, queue: Deadlines, timeout_ms: int) -> float:
-        """Returns the last deadline of the first group. So a waiter that is alone is not delayed."""
+        """Returns when the queue's timer should fire: the last deadline that the first waiter may be delayed to. A
+        waiter that is alone is not delayed.
+        """
         expiry_s = next(iter(queue.values()))
         latest_s = expiry_s + min(self._delay_max_s, timeout_ms / 1000 * DELAY_SHARE_MAX)
         for deadline_s in islice(queue.values(), GROUP_SIZE_MAX):
