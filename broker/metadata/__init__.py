@@ -1,4 +1,4 @@
-"""The cluster's metadata: committed records, replayed into immutable images.
+"""The cluster's metadata: committed records, replayed into immutable images. Read `image.py` first, then `loader.py`.
 
     committed batch -> loader.py -> delta.py -> image.py -> publishers, in one fixed order (publishers.py)
 

@@ -1,4 +1,4 @@
-"""The first records of a metadata log, as formatting has chosen them.
+"""Reads and writes the bootstrap records: the first records of a metadata log, which are chosen at formatting.
 
     SNAPSHOT_HEADER (a control batch) | metadata records | SNAPSHOT_FOOTER (a control batch)
 
@@ -43,8 +43,9 @@ class BootstrapMetadata(NamedTuple):
 
     @classmethod
     def of_levels(cls, levels: Mapping[str, int], source: str) -> BootstrapMetadata:
-        """Returns records of the levels. metadata.version comes first, as every reader expects it. Features at level 0
-        have no record."""
+        """Returns the bootstrap records that set these feature levels. metadata.version comes first, as every reader
+        expects. Features at level 0 get no record.
+        """
         names = [METADATA_VERSION, *sorted(name for name in levels if name not in (METADATA_VERSION, KRAFT_VERSION))]
         records = [(FeatureLevelRecord(name=name, feature_level=levels[name]), 0) for name in names if levels[name] > 0]
         return cls(records, source)
@@ -68,7 +69,9 @@ def default_bootstrap() -> BootstrapMetadata:
 
 
 def encode_bootstrap(bootstrap: BootstrapMetadata, now_ms: int, membership: MembershipAt = _UNKNOWN) -> bytes:
-    """Returns the records as a snapshot, with kraft.version and the voters where `membership` has them."""
+    """Encodes the bootstrap records as a snapshot file, including kraft.version and the voters if `membership` has
+    them.
+    """
     header = header_batch(BOOTSTRAP_SNAPSHOT_ID, now_ms, now_ms, membership)
     offset = next(iter_batches(header)).next_offset
     data = data_batch(bootstrap.records, offset, 0, now_ms) if bootstrap.records else b""
@@ -77,7 +80,7 @@ def encode_bootstrap(bootstrap: BootstrapMetadata, now_ms: int, membership: Memb
 
 
 def decode_bootstrap(data: bytes, source: str) -> BootstrapMetadata:
-    """Decodes the records. Raises DecodeError if they are damaged or name no metadata.version."""
+    """Decodes a file of bootstrap records. Raises DecodeError if it is damaged or sets no metadata.version."""
     bootstrap = BootstrapMetadata(_records(data, source), source)
     if not bootstrap.level(METADATA_VERSION):
         raise DecodeError(f"{source} names no metadata.version")

@@ -8,9 +8,9 @@ from broker.metadata.registrations import BrokerRegistration
 
 
 def list_hosts(brokers: Iterable[BrokerRegistration], listener_name: str) -> dict[int, str]:
-    """Returns each broker's host on the listener between brokers.
+    """Returns each broker's host on the inter-broker listener, by broker id.
 
-    A dedicated controller need not know that listener's name. The hosts of all listeners then stand in for it.
+    A dedicated controller may not know that listener's name. The hosts of all listeners are then joined instead.
     """
     return {
         broker.id: broker.listeners[listener_name].host

@@ -30,7 +30,9 @@ _CRC_BYTES: Final = 4
 
 
 def read_committed_end(files: ReadableFiles, directory: str) -> OffsetAndEpoch:
-    """Returns NO_BOUND if the file is missing or damaged."""
+    """Reads the stored lower bound of the committed metadata offset. Returns NO_BOUND if the file is missing or
+    damaged.
+    """
     try:
         data = files.read_bytes(f"{directory}/{COMMITTED_METADATA_END}")
     except OSError:
@@ -52,7 +54,9 @@ def _encode(end: OffsetAndEpoch) -> bytes:
 
 
 class CommittedEndFile:
-    """Writes the bound. A failure leaves a lower one, and the log itself reports the disk's trouble."""
+    """Writes the file with the lower bound of the committed metadata offset. Errors are only logged: they leave an
+    older bound, which is still true, and the log itself reports a failing disk.
+    """
 
     def __init__(self, files: Files, directory: str) -> None:
         self._files = files
@@ -69,7 +73,7 @@ class CommittedEndFile:
             logger.debug("%s cannot be written: %s", self._path, error)
 
     def sync(self) -> None:
-        """May run on any thread, also beside `close`."""
+        """Syncs the file to disk. May run on any thread, even concurrently with `close`."""
         if self._file is None:
             return
         try:

@@ -13,7 +13,7 @@ HIDDEN: Final = "<hidden>"
 
 
 def is_secret(resource_type: int, name: str) -> bool:
-    """An unknown key may be a plug-in's password, so it counts as secret."""
+    """Whether a setting's value must be hidden. An unknown key counts as secret, as it may be a plug-in's password."""
     key = _key_of(resource_type, name)
     return key is None or key.is_sensitive
 

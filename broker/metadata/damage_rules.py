@@ -22,11 +22,11 @@ from protocol.ids import OffsetAndEpoch
 from raft.events import UNKNOWN_END
 
 UNSYNCED_MS_MAX: Final = 1000
-"""A voter syncs every append, so the records that were in flight at a power failure span less time."""
+"""The longest time span of the records that can be unsynced at a power failure, since a voter syncs every append."""
 
 
 class Damage(Enum):
-    """The content of the files after the last intact record."""
+    """The kind of damage that follows the last intact record of the metadata log."""
 
     NONE = auto()
     UNWRITTEN = auto()
@@ -40,18 +40,20 @@ class LaterBatches(NamedTuple):
 
     end: OffsetAndEpoch
     span_ms: int
-    """The time from the first to the last."""
+    """The time between the first and the last intact batch after the damage."""
     changes_span_ms: int
-    """The same from the first that has more than NoOpRecords, or 0."""
+    """The time from the first batch after the damage that is not only NoOpRecords to the last batch; 0 if there is
+    none.
+    """
 
 
 class VoterFacts(NamedTuple):
     node_id: int
     are_others_configured: bool = False
     names_other_controllers: bool = False
-    """Whether there are several bootstrap servers, which need not be voters."""
+    """Whether several bootstrap servers are configured for the quorum. They need not be voters."""
     stored_ids: list[int] | None = None
-    """From the last readable record of the voters."""
+    """The voter ids in the last readable voters record; None if there is no such record."""
     last_leader_id: int | None = None
 
 
@@ -63,7 +65,7 @@ class DamageFacts(NamedTuple):
     damage: Damage = Damage.NONE
     later: LaterBatches | None = None
     damaged_snapshots: tuple[OffsetAndEpoch, ...] = ()
-    """Only those after the newest intact one."""
+    """The ids of the damaged snapshots that are newer than the newest intact one."""
     has_lost_segments: bool = False
     is_end_lost: bool = False
     """Whether the last segment is gone, or the last batch has an impossible epoch."""
@@ -72,18 +74,18 @@ class DamageFacts(NamedTuple):
 
 class Action(Enum):
     RECOVER = auto()
-    """The damaged snapshots are set aside, and opening the log cuts off a torn end."""
+    """Set the damaged snapshots aside, and let the opening of the log cut off a torn end."""
     FETCH_AGAIN = auto()
     REFUSE = auto()
     LEAVE = auto()
-    """Opening the log reports the missing or damaged snapshot."""
+    """Change nothing, and let the opening of the log report the missing or damaged snapshot."""
 
 
 class Decision(NamedTuple):
     action: Action
     removes_bound: bool = False
     lost_ends: tuple[OffsetAndEpoch, ...] = ()
-    """The log is known to have reached each of these."""
+    """The end offsets that the log is known to have reached before it lost records."""
 
 
 def decide_repair(facts: DamageFacts) -> Decision:
@@ -118,7 +120,9 @@ def _has_other_voters(facts: DamageFacts) -> bool:
 
 
 def _is_recoverable(facts: DamageFacts) -> bool:
-    """Whether the log has the records of all damaged snapshots, and a power failure explains its own damage."""
+    """Whether ordinary recovery is safe: the log has the records of all damaged snapshots, and a power failure explains
+    any damage in the log itself.
+    """
     if not all(0 < each.offset <= facts.intact_end.offset for each in facts.damaged_snapshots):
         return False
     if facts.later is None:

@@ -71,7 +71,7 @@ _CONTROLLED_SHUTDOWN: Final[Mapping[int, bool | None]] = {0: None, 1: True}
 
 
 class MetadataDelta:
-    """Replays records over `image`. Parts that have not changed are None."""
+    """The changes that replayed records make to a metadata image. The delta of each unchanged part is None."""
 
     __slots__ = (
         "_is_known_config",
@@ -304,7 +304,7 @@ def _no_op(delta: MetadataDelta, record: NoOpRecord) -> None:
 
 
 def _nothing(delta: MetadataDelta, record: ZkMigrationStateRecord) -> None:
-    """The record is a left-over of a migration that is over."""
+    """Ignores the record, which is left over from a finished migration from ZooKeeper."""
 
 
 _REPLAY: Final[Mapping[type[Message], Callable[[MetadataDelta, Any], None]]] = {

@@ -34,16 +34,22 @@ CheckStores = Callable[[NodeConfig], Awaitable[None]]
 
 class DynamicConfig:
     def __init__(self, static: NodeConfig, check_stores: CheckStores | None = None) -> None:
-        """`check_stores` raises ConfigError if this node cannot use the keys and certificates of a configuration."""
+        """Starts from the node's static configuration. `check_stores` raises ConfigError if this node cannot use the
+        keys and certificates of a configuration.
+        """
         self._check_stores = check_stores
         self.layers = ConfigLayers(static)
         self.safeguards = Safeguards()
-        """Those of the whole node. They start here, because unusable settings are found before any other cause."""
+        """The active data safeguards of the whole node. They are created here, because unusable settings are the first
+        cause to be detected.
+        """
         self._own = ConfigResource(ResourceType.BROKER, str(static.node_id))
         self._listeners: list[Listener] = []
         self._unknown: set[str] = set()
         self._unusable: dict[str, dict[str, str]] = {}
-        """The reported settings by topic; those of the cluster and this broker are under the empty name."""
+        """The unusable settings that have been reported, by topic. The empty name holds the cluster's and this
+        broker's.
+        """
         self._warned_min_isr: int | None = None
         self._report_pause()
 
@@ -116,14 +122,18 @@ class DynamicConfig:
             self._unusable[topic] = details
 
     def _warn_of_bounds(self, group_id: str, overrides: Mapping[str, str]) -> None:
-        """Warns of values that were stored while the bounds were wider. DescribeConfigs shows them as stored."""
+        """Warns of a group's settings that are outside this node's bounds, because they were stored while the bounds
+        were wider. DescribeConfigs shows them as stored.
+        """
         for name, value in self.layers.capped_in_group(overrides).items():
             logger.warning(
                 "group %s: %s=%s is beyond this node's bounds, so %d applies", group_id, name, overrides[name], value
             )
 
     def _warn_of_min_isr(self) -> None:
-        """Warns if this node's file differs from the metadata, which alone counts with eligible leader replicas."""
+        """Warns if min.insync.replicas in this node's file differs from the cluster's value, which overrides it when
+        eligible leader replicas are enabled.
+        """
         static, said = self.layers.static, self.config.min_insync_replicas
         wanted = static.min_insync_replicas
         if MIN_INSYNC_REPLICAS in static.original and wanted != said != self._warned_min_isr:
@@ -138,8 +148,9 @@ class DynamicConfig:
         self._warned_min_isr = said
 
     def _warn_of_unknown(self, names: set[str]) -> None:
-        """Warns of unknown keys. They were accepted when they were set, because a plug-in might read them, as in a
-        file."""
+        """Warns once of each unknown key in the dynamic configuration. Such keys are accepted, because a plug-in may
+        read them.
+        """
         for name in sorted(names - self._unknown):
             similar = similar_key(name)
             meant = f"; did you mean {similar}?" if similar else ""

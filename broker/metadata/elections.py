@@ -1,6 +1,7 @@
-"""Counts events that only a change of the metadata shows: unclean elections, and how often the ISR of partitions that
-are led here shrinks and grows. This is a publisher. Counterpart: ControllerMetadataMetricsPublisher, the ISR meters of
-ReplicaManager.
+"""A metadata publisher that counts unclean elections, and the ISR shrinks and expansions of the partitions that this
+broker leads.
+
+Counterpart: ControllerMetadataMetricsPublisher, the ISR meters of ReplicaManager.
 """
 
 from __future__ import annotations

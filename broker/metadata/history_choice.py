@@ -1,4 +1,6 @@
-"""The files that `barnabas keep-history` (`fsck/history/`) leaves for the node. Everything here waits for the disk."""
+"""Reads and writes the files in which `barnabas keep-history` (`fsck/history/`) records which node's metadata history
+to keep. All functions block on the disk.
+"""
 
 from __future__ import annotations
 
@@ -13,27 +15,34 @@ from storage.damage.batch_chain import BatchChain
 from storage.files import Files, ReadableFiles
 
 EPOCH_GAP: Final = 10_000
-"""The kept history continues this far above its leader epochs and its Raft epoch. Each node checks the result.
-`fsck` takes a far larger jump for damage (`LEAP_MAX`)."""
+"""How far the kept history's leader epochs and Raft epoch are raised. Each node checks the result. `fsck` treats a much
+larger jump as damage (`LEAP_MAX`).
+"""
 
 
 class HistoryChoice(msgspec.Struct, frozen=True):
-    """Exists from the command until the node's next start has set the logs aside."""
+    """The operator's choice of a metadata history, as `barnabas keep-history` stores it. The file exists until the
+    node's next start has set the rejected logs aside.
+    """
 
     choices_min: int
-    """The node accepts only metadata that follows this many choices (`protocol/extensions/histories.py`)."""
+    """The minimum number of history choices that metadata must reflect for the node to accept it
+    (`protocol/extensions/histories.py`).
+    """
     raft_epoch_min: int
-    """It votes only for a log of this epoch."""
+    """The lowest Raft epoch that a candidate's log must have to get this node's vote."""
     discarded_folder: str | None = None
-    """The new name of its own metadata log, unless that is the kept one."""
+    """The folder to which this node's metadata log is renamed; None if its log is the one that is kept."""
     awaited_id: int | None = None
-    """The chosen node, unless that is this one. No leader is elected without it."""
+    """The id of the node whose history is kept, without which no leader is elected; None on that node itself."""
     awaited_addresses: dict[str, tuple[str, int]] = {}
-    """Its controller's host and port by listener, as far as this node knows them."""
+    """The host and port of the chosen node's controller, by listener name, as far as this node knows them."""
 
 
 def read_choice(files: ReadableFiles, log_dir: str) -> HistoryChoice | None:
-    """Raises DecodeError."""
+    """Reads the stored choice of a metadata history; None if there is none. Raises DecodeError if the file is
+    damaged.
+    """
     path = f"{log_dir}/{HISTORY_CHOICE}"
     if not files.exists(path):
         return None
@@ -55,8 +64,9 @@ def remove_choice(files: Files, log_dir: str) -> None:
 
 
 def find_kept_batch(files: ReadableFiles, log_dir: str, offset: int) -> tuple[int, int] | None:
-    """Returns the epoch and the timestamp of a batch from before this node's log was chosen. With those, the cluster
-    proves that the backup is of the kept history."""
+    """Returns the epoch and timestamp of the metadata batch at an offset from before this node's history was chosen, or
+    None. The cluster uses them to prove that the backup belongs to the kept history.
+    """
     path = f"{log_dir}/{KEPT_METADATA}"
     if files.exists(path):
         for batch in BatchChain(files.open(path), files.file_size(path), 0, None):

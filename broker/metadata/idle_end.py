@@ -1,4 +1,4 @@
-"""Finds out whether the end of the metadata log changes anything.
+"""Checks whether the last records of the metadata log leave the metadata unchanged.
 
 An idle quorum commits NoOpRecords, so snapshots of its disks never end at the same offset. Such an end is no second
 history (`raft/committed_records.py`).

@@ -63,16 +63,18 @@ class MetadataProvenance(msgspec.Struct, frozen=True):
 
 
 class FeaturesImage(msgspec.Struct, frozen=True):
-    """`finalized` holds the features above level 0 except metadata.version, which has a field of its own, and
-    kraft.version, which Raft keeps."""
+    """The finalized feature levels. `finalized` holds those above 0, except metadata.version, which has its own field,
+    and kraft.version, which Raft keeps.
+    """
 
     metadata_version_level: int | None = None
     finalized: Mapping[str, int] = {}
 
     @property
     def metadata_version(self) -> MetadataVersion:
-        """The level at which records are written. A log without one, which has not even bootstrap records, counts as
-        the oldest."""
+        """The cluster's metadata.version. Before the bootstrap records are replayed, it is the oldest supported
+        version.
+        """
         if self.metadata_version_level is None:
             return MINIMUM_METADATA_VERSION
         return MetadataVersion(self.metadata_version_level)
@@ -99,7 +101,9 @@ class ClusterImage(msgspec.Struct, frozen=True):
 
 
 class TopicImage(msgspec.Struct, frozen=True, gc=False):
-    """`gc=False`, as for its partitions, so that garbage collections do not slow down with the number of topics."""
+    """A topic and its partitions. Like them it has `gc=False`, so that many topics do not slow down garbage
+    collection.
+    """
 
     name: str
     id: Uuid
@@ -113,13 +117,18 @@ class TopicsImage(msgspec.Struct, frozen=True):
     """The highest leader epoch of each recently deleted topic, oldest deletion first."""
 
     def first_leader_epoch(self, name: str) -> int:
-        """Returns the leader epoch of a new partition. Running clients remember epochs by topic name. If the epoch
-        started at 0 again, as in Apache Kafka, librdkafka would ignore the metadata as outdated. A higher one also
-        makes consumers validate their old positions (KIP-320), which moves them to the start of the new log."""
+        """Returns the initial leader epoch for a new partition: above all epochs of a deleted topic with the same name.
+
+        Running clients remember epochs by topic name. If the epoch started at 0 again, as in Apache Kafka, librdkafka
+        would ignore the metadata as outdated. A higher epoch also makes consumers validate their old positions
+        (KIP-320), which moves them to the start of the new log.
+        """
         return self.deleted_epochs.get(name, -1) + 1
 
     def has_raised_epochs(self, name: str) -> bool:
-        """Whether the topic exists again, above its old epochs. Another program's controller starts it at 0."""
+        """Whether the topic was recreated with leader epochs above those of its deleted predecessor. Apache Kafka's
+        controller would have started them at 0.
+        """
         topic, first = self.by_name.get(name), self.first_leader_epoch(name)
         return topic is not None and all(0 < first <= each.leader_epoch for each in topic.partitions.values())
 
@@ -161,7 +170,7 @@ class ClientQuotasImage(msgspec.Struct, frozen=True):
 
 
 class ProducerIdsImage(msgspec.Struct, frozen=True):
-    """The first id of the next block, or -1 if none was given yet."""
+    """The first producer id of the next block to allocate, or -1 if no block has been allocated."""
 
     next_producer_id: int = NO_PRODUCER_ID
 

@@ -65,7 +65,9 @@ def _topics(image: MetadataImage) -> Iterator[VersionedRecord]:
 
 
 def deleted_epochs_record(epochs: Mapping[str, int]) -> VersionedRecord:
-    """Apache Kafka has no record for them, and ignores this one."""
+    """Returns the record that stores the last leader epochs of deleted topics. It is a NoOpRecord with a tagged field,
+    which Apache Kafka ignores.
+    """
     record = NoOpRecord()
     encode_tag(record, Tag.DELETED_TOPICS, epochs)
     return record, 0

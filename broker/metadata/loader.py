@@ -40,7 +40,7 @@ RECORDS_BETWEEN_CLOCK_READS = 16
 
 
 class CommittedBatch(Protocol):
-    """A committed batch as Raft hands it on. A control batch has offsets, but no records here."""
+    """A committed batch of metadata records, as Raft delivers it. A control batch has offsets, but no records."""
 
     @property
     def base_offset(self) -> int: ...
@@ -57,7 +57,7 @@ class CommittedBatch(Protocol):
 
 
 class LoadedSnapshot(Protocol):
-    """A snapshot as Raft hands it on. The offset in its id is that of the first record after it."""
+    """A metadata snapshot, as Raft delivers it. The offset in its id is that of the first record after the snapshot."""
 
     @property
     def snapshot_id(self) -> OffsetAndEpoch: ...
@@ -68,7 +68,7 @@ class LoadedSnapshot(Protocol):
 
 
 Step: TypeAlias = LongWork | None
-"""None means that the slice is over."""
+"""What the loader yields when it pauses: a publisher's work to await, or None at the end of a time slice."""
 
 
 class MetadataLoader:
@@ -79,7 +79,9 @@ class MetadataLoader:
         on_fault: Callable[[Exception], None],
         is_known_config: ConfigFilter | None = None,
     ) -> None:
-        """`high_watermark` returns Raft's, or None while it is not known. `on_fault` has to stop the process."""
+        """Creates a loader with an empty image. `high_watermark` returns Raft's high watermark, or None while it is
+        unknown. `on_fault` must stop the process.
+        """
         self._clock = clock
         self._high_watermark = high_watermark
         self._on_fault = on_fault
@@ -107,8 +109,9 @@ class MetadataLoader:
 
     @property
     def image(self) -> MetadataImage:
-        """All that was replayed so far, except for an open transaction. During the first load it is ahead of what
-        publishers know."""
+        """The image of all records replayed so far, except an open transaction. During the initial load it is ahead of
+        what the publishers have seen.
+        """
         if self._position == self._image.provenance:
             return self._image
         return self._delta.apply(self._position)
@@ -137,7 +140,7 @@ class MetadataLoader:
 
     @property
     def published_offset(self) -> int:
-        """The last offset whose record can be seen in this node's metadata; -1 before the first publish."""
+        """The offset of the last metadata record that has been published on this node; -1 before the first publish."""
         return -1 if self._is_catching_up else self._image.offset
 
     @property
@@ -186,7 +189,7 @@ class MetadataLoader:
             self._task.cancel()
 
     def _work(self) -> None:
-        """Works through the queue, at once if that takes no longer than a slice."""
+        """Replays and publishes the queued batches. Work that exceeds one time slice continues in a task."""
         if self._is_working or self._is_closed:
             return
         self._is_working = True

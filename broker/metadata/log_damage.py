@@ -41,11 +41,11 @@ from storage.leftovers import base_offsets_of, segment_files
 logger = logging.getLogger(__name__)
 
 _UNWRITTEN: Final = bytes(24)
-"""Blocks that never reached the disk read as zeros."""
+"""The run of zero bytes that marks a block as never written, since such blocks read as zeros."""
 
 
 def read_intact_snapshot(files: Files, directory: str, snapshot_id: OffsetAndEpoch) -> list[ControlRecord] | None:
-    """Returns its control records, or None if it is damaged."""
+    """Returns the control records of a snapshot, or None if the snapshot is damaged."""
     with suppress(SnapshotError):
         records = read_control_records(snapshot_id, read_whole_file(files, f"{directory}/{file_name(snapshot_id)}"))
         if isinstance(records[-1].message, SnapshotFooterRecord):
@@ -56,8 +56,12 @@ def read_intact_snapshot(files: Files, directory: str, snapshot_id: OffsetAndEpo
 def set_damage_aside(
     files: Files, log_dir: str, node_id: int, *, has_other_voters: bool, names_other_controllers: bool
 ) -> OffsetAndEpoch | None:
-    """Returns the end that the log had before it lost records, now or at an earlier start. The two flags are what
-    the configuration shows. Raises CorruptLogError."""
+    """Checks the metadata log at startup, and sets damaged files aside. Raises CorruptLogError if no other controller
+    has the damaged records.
+
+    Returns the end that the log had before it lost records, now or at an earlier start; None if it lost none. The two
+    flags describe the configured quorum.
+    """
     if files.is_dir(f"{log_dir}/{METADATA_TOPIC_PARTITION}"):
         _MetadataFiles(files, log_dir).repair(VoterFacts(node_id, has_other_voters, names_other_controllers))
     return read_lost_end(files, log_dir)
@@ -84,7 +88,7 @@ def is_no_op(batch: RecordBatch) -> bool:
 
 
 class _IntactBatches(NamedTuple):
-    """What the intact batches around the first damage show."""
+    """A summary of the intact batches before and after the first damage in the metadata log."""
 
     epoch_before: int
     later: LaterBatches | None
@@ -93,7 +97,7 @@ class _IntactBatches(NamedTuple):
 
 class _IntactEnd(NamedTuple):
     offset: int
-    """Of the first missing record."""
+    """The offset of the first missing or damaged record."""
     damage: Damage
     unconfirmed_epoch: int
     """The epoch of the last batch, if the batch before it has another; otherwise -1."""
@@ -150,7 +154,9 @@ class _MetadataFiles:
     def _gather_facts(
         self, voters: VoterFacts, snapshots: _Snapshots, needed: list[int], names: list[str]
     ) -> DamageFacts | None:
-        """Returns None if nothing is damaged, which spares an ordinary start a second pass over the log."""
+        """Collects the facts about damage for `decide_repair`. Returns None if nothing is damaged, which spares an
+        ordinary start a second pass over the log.
+        """
         start = snapshots.intact
         end = self._find_intact_end(needed, start.offset)
         lost = find_lost_segments(self._files, self._directory, names, start.offset, is_clean=True)

@@ -28,9 +28,9 @@ from protocol.internal_topics import INTERNAL_TOPICS
 logger = logging.getLogger(__name__)
 
 RECENT_MS: Final = 86_400_000
-"""How long adjustments are reported, and clients are expected to hold positions from before a loss."""
+"""How long a data loss counts as recent: its corrections are reported, and clients may hold earlier positions."""
 LOG_DELAY_S: Final = 3.0
-"""The adjustments within this time share one log line."""
+"""How long corrections are collected before they are logged together in one line."""
 NAMED_MAX: Final = 3
 NAME_LENGTH_MAX: Final = 300
 
@@ -44,7 +44,9 @@ class Adjustment(Enum):
 
 
 class Losses:
-    """The losses in the current metadata. `listeners` are called with the partitions that have a new one."""
+    """The possible data losses that the metadata records for each partition. `listeners` are called with the partitions
+    that have a new loss.
+    """
 
     def __init__(self, node_id: int, clock: Clock) -> None:
         self._node_id = node_id
@@ -92,7 +94,9 @@ class Losses:
             listener(changed)
 
     def report(self, adjustment: Adjustment, example: str | None) -> None:
-        """Counts an adjustment, for the log and for `doctor`. The first few examples of each kind are shown."""
+        """Counts a correction made after a data loss, for the log and for `doctor`. The first few examples of each kind
+        are shown.
+        """
         now_s = self._clock.monotonic()
         if now_s >= self._until_s:
             self._counts.clear()

@@ -13,12 +13,14 @@ from protocol.ids import Uuid
 
 
 class OutOfSyncReplicas:
-    """Counts the replicas of the partitions that this broker leads, and its own in partitions without a leader."""
+    """Counts the out-of-sync replicas of the partitions that this broker leads, plus its own replicas of leaderless
+    partitions.
+    """
 
     def __init__(self, node_id: int) -> None:
         self._node_id = node_id
         self._by_topic: dict[Uuid, dict[int, int]] = {}
-        """The count of each partition for which it is not zero."""
+        """The number of out-of-sync replicas by topic id and partition. Counts of zero are left out."""
         self._current = 0
         self._peak = 0
 
@@ -41,7 +43,7 @@ class OutOfSyncReplicas:
         self._peak = max(self._peak, self._current)
 
     def take_peak(self) -> int:
-        """Returns the highest count that any change since the last call has left, or else the current one."""
+        """Returns the highest number of out-of-sync replicas since the previous call, and resets that peak."""
         peak, self._peak = max(self._peak, self._current), 0
         return peak
 

@@ -113,7 +113,7 @@ class ClusterDelta:
 
 
 class ConfigsDelta:
-    """`changes` holds the new configuration of every resource that has changed."""
+    """The changes to the configurations in an image. `changes` has an entry for each resource that has changed."""
 
     __slots__ = ("changes", "image")
 

@@ -46,7 +46,7 @@ class PartitionRegistration(msgspec.Struct, frozen=True, kw_only=True, gc=False)
     partition_epoch: int = 0
     pending_election: PendingElection | None = None
     losses: tuple[Loss, ...] = ()
-    """Oldest first."""
+    """The elections that may have lost acknowledged records of this partition, oldest first."""
 
     @classmethod
     def from_record(cls, record: PartitionRecord) -> PartitionRegistration:
@@ -67,7 +67,9 @@ class PartitionRegistration(msgspec.Struct, frozen=True, kw_only=True, gc=False)
         )
 
     def merge(self, record: PartitionChangeRecord) -> PartitionRegistration:
-        """Returns the partition after the change. The epochs are not in the record; they grow here."""
+        """Returns the partition with a PartitionChangeRecord applied. The record has no epochs, so they are incremented
+        here.
+        """
         replicas, directories = self.replicas, self.directories
         if record.replicas is not None or record.directories is not None:
             replicas = replicas if record.replicas is None else tuple(record.replicas)
@@ -139,7 +141,7 @@ class PartitionRegistration(msgspec.Struct, frozen=True, kw_only=True, gc=False)
 
     @property
     def replication_factor(self) -> int:
-        """During a reassignment it is that of the target, because `replicas` has both the old and the new ones."""
+        """The number of replicas, not counting those that a reassignment is removing."""
         return len(set(self.replicas) - set(self.removing_replicas))
 
     def directory(self, broker_id: int) -> Uuid | None:

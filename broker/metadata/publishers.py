@@ -27,8 +27,9 @@ from broker.metadata.image import MetadataImage
 
 
 class LoaderManifest(NamedTuple):
-    """Where a delta comes from. If it `is_snapshot`, it leads from the last image, or from nothing, to the content of a
-    snapshot. `size_bytes` is the size of the log that it covers."""
+    """Describes the source of a metadata delta. With `is_snapshot`, the delta leads to the complete content of a
+    snapshot. `size_bytes` is the size of the log that the delta covers.
+    """
 
     is_snapshot: bool
     size_bytes: int = 0
@@ -37,7 +38,9 @@ class LoaderManifest(NamedTuple):
 
 
 LongWork: TypeAlias = Callable[[], Awaitable[None]]
-"""Work that takes longer than one slice. It starts only when called, so a loader that closes earlier leaks nothing."""
+"""A publisher's work that takes longer than one time slice. It starts only when called, so nothing leaks if the loader
+closes first.
+"""
 
 
 CHANGES_AT_ONCE: Final = 500
@@ -45,7 +48,9 @@ CHANGES_AT_ONCE: Final = 500
 
 
 def work_on_changes(steps: Generator[None, None, None], count: int, clock: Clock) -> LongWork | None:
-    """Applies `count` changes, either immediately or through the returned work."""
+    """Runs `steps` at once if it has few changes (`count`) to apply. Otherwise returns work that runs it in time
+    slices.
+    """
     if count > CHANGES_AT_ONCE:
         return lambda: in_slices(steps, clock)
     run_to_completion(steps)
@@ -54,8 +59,9 @@ def work_on_changes(steps: Generator[None, None, None], count: int, clock: Clock
 
 class Publisher(Protocol):
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> LongWork | None:
-        """Learns that the metadata is now `image`; `delta` has the changes since the last call. The publishers after
-        this one wait for the work that it returns."""
+        """Receives the new metadata `image`, and the `delta` since the previous call. If it returns work, the later
+        publishers wait until that is done.
+        """
         ...
 
 

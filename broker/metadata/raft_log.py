@@ -77,8 +77,9 @@ class MetadataLogConfig(NamedTuple):
     file_delete_delay_ms: int = 60_000
 
     def log_config(self) -> LogConfig:
-        """Returns a configuration in which time and size alone delete nothing. Snapshots do, by moving the log's
-        start."""
+        """Returns the log configuration, with retention by time and size disabled. Only snapshots move the log's
+        start.
+        """
         return LogConfig(
             segment_bytes=self.segment_bytes,
             segment_ms=self.segment_ms,
@@ -90,8 +91,9 @@ class MetadataLogConfig(NamedTuple):
 
 
 class KafkaMetadataLog:
-    """The log with its snapshots, made by `open`. It has one owner on one thread; only the jobs and readers that it
-    hands out may run on others."""
+    """The metadata log and its snapshots. Create it with `open`. It must be used from one thread; only the jobs and
+    readers that it returns may run on others.
+    """
 
     def __init__(
         self, log: Log, config: MetadataLogConfig, snapshots: Sequence[OffsetAndEpoch], now_ms: Callable[[], int]
@@ -108,7 +110,7 @@ class KafkaMetadataLog:
         self.stored_committed_offset = 0
         self._synced_committed_offset = 0
         self._changes_end = log.log_end_offset
-        """Only NoOpRecords follow this offset."""
+        """The offset after the last record that changes the metadata. Only NoOpRecords follow it."""
 
     @classmethod
     def open(
@@ -146,13 +148,15 @@ class KafkaMetadataLog:
         return opened
 
     def _load_committed_offset(self) -> None:
-        """Ignores the stored bound if another program has replaced the record that it names."""
+        """Loads the stored lower bound of the committed offset, unless another program has replaced the record that it
+        names.
+        """
         offset, epoch = read_committed_end(self._log.files, self.directory)
         if offset <= self.end_offset and self.epoch_at(offset - 1) == epoch:
             self.stored_committed_offset = offset
 
     def _start_at_snapshot_beyond_end(self) -> None:
-        """Cuts the log if a snapshot was fetched and the process crashed before it did that."""
+        """Truncates the log to a fetched snapshot beyond its end, if the process crashed before it could do so."""
         latest = self.latest_snapshot_id
         epoch = max(self._log.leader_epochs.latest, 0)
         if latest is not None and (latest.epoch, latest.offset) > (epoch, self._log.log_end_offset):
@@ -319,7 +323,7 @@ class KafkaMetadataLog:
         return SnapshotFileReader(self._log.files, self._log.directory, snapshot_id)
 
     def snapshot_to_keep(self, now_ms: int) -> OffsetAndEpoch | None:
-        """Returns the oldest snapshot that may stay, if older ones have to be deleted."""
+        """Returns the oldest snapshot that retention keeps, or None if no snapshot has to be deleted."""
         keep = None
         size = self.size + sum(map(self._size_of, self._snapshots))
         for snapshot_id, following in pairwise(self._snapshots):
@@ -412,8 +416,9 @@ def _sync_files(files: Files, directory: str, paths: Sequence[str]) -> None:
 
 
 def _complete_old_indexes(log: Log) -> None:
-    """The inferred recovery point covers only batches. After a power failure, any segment below it may still have the
-    index files of an earlier start."""
+    """Completes the index files of closed segments. The recovery point covers only batches, so after a power failure
+    any segment below it may still have the indexes from an earlier start.
+    """
     for segment in log.segments[:-1]:
         if not segment.awaits_seal:
             segment.complete_old_indexes()
@@ -421,8 +426,9 @@ def _complete_old_indexes(log: Log) -> None:
 
 
 def recovery_point(files: ReadableFiles, directory: str, snapshots: Sequence[OffsetAndEpoch]) -> int:
-    """Returns an offset below which the log was synced: the end of the newest snapshot if a segment behind it has
-    records."""
+    """Returns an offset below which the metadata log is known to be synced: the end of the newest snapshot if a later
+    segment has records, and otherwise 0.
+    """
     newest = max((snapshot.offset for snapshot in snapshots), default=0)
     if newest == 0:
         return 0
@@ -432,8 +438,9 @@ def recovery_point(files: ReadableFiles, directory: str, snapshots: Sequence[Off
 
 
 class MetadataRange:
-    """A range of the log to be read. It is found at once if the index is in memory, else by `read`, which may block on
-    the disk."""
+    """A range of the metadata log to read. It is located at once if the index is in memory, and otherwise by `read`,
+    which may block on the disk.
+    """
 
     def __init__(self, log: Log, start_offset: int, max_bytes: int, end_offset: int) -> None:
         self._log = log

@@ -132,7 +132,9 @@ class BrokerRegistration(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def has_log_recovery(self) -> bool:
-        """False for Apache Kafka and for older releases."""
+        """Whether the broker reports its log ends for elections after a crash. Apache Kafka and older releases do
+        not.
+        """
         return LOG_RECOVERY_FEATURE in self.supported_features
 
     def has_online_directory(self, directory: Uuid) -> bool:

@@ -37,7 +37,7 @@ def find_snapshots(files: Files, directory: str) -> list[OffsetAndEpoch]:
 
 
 class SnapshotFileWriter:
-    """Writes OFFSET-EPOCH.checkpoint.part; `freeze` syncs it and gives it its name."""
+    """Writes a snapshot to OFFSET-EPOCH.checkpoint.part. `freeze` syncs the file and gives it its final name."""
 
     def __init__(self, files: Files, directory: str, snapshot_id: OffsetAndEpoch) -> None:
         self.snapshot_id = snapshot_id
@@ -86,7 +86,7 @@ class SnapshotFileWriter:
 
 
 class SnapshotFileReader:
-    """An open snapshot stays readable when it is deleted."""
+    """Reads a snapshot file. The file stays readable through this object even if it is deleted."""
 
     def __init__(self, files: Files, directory: str, snapshot_id: OffsetAndEpoch) -> None:
         self.snapshot_id = snapshot_id

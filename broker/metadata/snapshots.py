@@ -36,7 +36,9 @@ class SnapshotFile(Protocol):
 
 class SnapshotStore(Protocol):
     def create_snapshot(self, snapshot_id: OffsetAndEpoch, timestamp: int) -> SnapshotFile | None:
-        """Returns None if that snapshot exists already, or the log begins after it or is damaged there."""
+        """Starts a new snapshot file. Returns None if that snapshot already exists, or if the log starts after its
+        offset or is damaged there.
+        """
         ...
 
 
@@ -50,7 +52,7 @@ class SnapshotGenerator:
         max_bytes_between_snapshots: int,
         max_interval_s: float,
     ) -> None:
-        """An interval of 0 means that time alone causes no snapshot."""
+        """Creates the generator. With a `max_interval_s` of 0, only the size of the log triggers snapshots."""
         self._store = store
         self._clock = clock
         self._on_fault = on_fault
@@ -68,7 +70,7 @@ class SnapshotGenerator:
             self.begin(image, reason)
 
     def begin(self, image: MetadataImage, reason: str) -> None:
-        """Does nothing while a snapshot is being written, or if the image ends within a batch."""
+        """Starts writing a snapshot of the image, unless one is being written or the image ends within a batch."""
         if self._task is None and image.provenance.is_batch_aligned:
             self._reset_counters()
             logger.info("Writing a snapshot of the metadata up to offset %d: %s.", image.offset, reason)

@@ -23,7 +23,7 @@ from protocol.metadata.topics import (
 )
 
 DELETED_TOPICS_MAX: Final = 10_000
-"""As many as one request can delete. Beyond this, the leader epoch of the oldest is forgotten."""
+"""The number of deleted topics whose last leader epoch is remembered. It is as many as one request can delete."""
 
 
 class PartitionInfo(NamedTuple):

@@ -1,4 +1,4 @@
-"""Detects metadata that this node cannot honor, and refuses to run on it.
+"""Detects metadata that this node does not support, and refuses to run with it.
 
 That means features finalized above the supported level and, on a node without an authorizer, ACLs, which would not be
 enforced. The node then stops, and explains the cause and the fix. It checks before it writes anything, and again on
@@ -20,7 +20,7 @@ AUTHORIZER = "authorizer"
 
 
 class UnsupportedMetadataError(Exception):
-    """`problems` lists the unsupported items, each with its fix."""
+    """The metadata needs something that this node does not support. `problems` lists each item with its fix."""
 
     def __init__(self, problems: list[str]) -> None:
         super().__init__("\n".join(problems))
@@ -28,7 +28,7 @@ class UnsupportedMetadataError(Exception):
 
 
 def refusals(image: MetadataImage, ignored: Collection[str] = ()) -> list[str]:
-    """Says why this node cannot run on the image. `ignored` are the keys of --insecure-ignore."""
+    """Returns the reasons why this node cannot run with the image. `ignored` holds the keys of --insecure-ignore."""
     problems = level_refusals(image.features)
     if image.acls.acls and AUTHORIZER not in ignored:
         problems.append(
@@ -40,8 +40,9 @@ def refusals(image: MetadataImage, ignored: Collection[str] = ()) -> list[str]:
 
 
 def activation_problems(image: MetadataImage, bootstrap: BootstrapMetadata) -> list[str]:
-    """Says why a controller cannot take over: because of levels in the log or, if that is empty, in the bootstrap
-    records."""
+    """Returns the reasons why this controller cannot become active: unsupported feature levels in the log or, if the
+    log is empty, in the bootstrap records.
+    """
     if image.features.metadata_version_level is not None:
         return level_refusals(image.features)
     levels = bootstrap.levels()
@@ -56,7 +57,7 @@ def activation_problems(image: MetadataImage, bootstrap: BootstrapMetadata) -> l
 
 
 def level_refusals(features: FeaturesImage) -> list[str]:
-    """Says which levels of the cluster this node does not support, and what to do about each."""
+    """Returns a message, with a fix, for each feature level of the cluster that this node does not support."""
     levels = list(features.finalized.items())
     if features.metadata_version_level is not None:
         levels.append((METADATA_VERSION, features.metadata_version_level))
@@ -64,8 +65,9 @@ def level_refusals(features: FeaturesImage) -> list[str]:
 
 
 class UnsupportedMetadataPublisher:
-    """Raises UnsupportedMetadataError, which stops the node. This is the first publisher, so no other sees such
-    metadata."""
+    """A metadata publisher that stops the node, by raising UnsupportedMetadataError, if it cannot support the metadata.
+    It runs first, so that no other publisher sees such metadata.
+    """
 
     def __init__(
         self,
