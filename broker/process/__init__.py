@@ -1,4 +1,4 @@
-"""Runs a node as a process.
+"""Runs a node as an operating system process. Read `serve.py` first.
 
 `serve` loads the configuration, formats new directories if it safely can, starts the node and prints one line when it
 is ready. Tools for Apache Kafka's image wait for phrases in that line.

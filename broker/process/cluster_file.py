@@ -45,20 +45,24 @@ logger = logging.getLogger(__name__)
 
 COMMAND: Final = "apply-for-node"
 DELAYS_READINESS: Final = "BARNABAS_DELAYS_READINESS"
-"""Marks the child process for the image's health check, which has no /readyz to ask if metrics are off."""
+"""The environment variable that marks the child process while readiness waits for the cluster file. The container
+image's health check looks for it, because there is no /readyz when metrics are off.
+"""
 RETRY_S: Final = 0.25
 RETRY_NEW_MAX_S: Final = 2.0
 RETRY_MAX_S: Final = 60.0
 WATCH_S: Final = 1.0
 COMPARE_PAUSE_FACTOR: Final = 5
-"""A comparison is followed by a pause this many times as long, because the metadata may change all the time."""
+"""The pause after comparing the file with the cluster, as a multiple of the comparison's duration. Without a pause,
+metadata that keeps changing would cause constant comparisons.
+"""
 PEER_TIMEOUT_S: Final = 5.0
 _NO_RECORDS: Final = frozenset({*INTERNAL_TOPICS, METADATA_TOPIC_NAME})
 
 
 class ClusterFile:
     def __init__(self, config: NodeConfig, environment: Environment, node: Node, *, reads_environment: bool) -> None:
-        """Create it before the node starts."""
+        """Prepares to apply the cluster file. Must be called before the node starts."""
         assert config.barnabas_apply_file
         self._file = config.barnabas_apply_file
         self._node_id = config.node_id
@@ -74,7 +78,9 @@ class ClusterFile:
         self._modified: dict[str, int | None] = {self._file: None}
         """The modification times of the file and its schemas at the last attempt."""
         self._compared: object = None
-        """The metadata at the last attempt."""
+        """The parts of the metadata that the file can declare, as they were at the last attempt to apply or compare
+        it.
+        """
         self._is_new = self._is_enabled and not _has_records(config, environment)
         """Whether an empty cluster is waiting for the file. Until `start`, an empty broker has to assume so."""
         if self._is_new:
@@ -90,7 +96,9 @@ class ClusterFile:
     async def start(
         self, registry_url: str | None, *, keeps_process: bool = False, expects_brokers: bool = True
     ) -> None:
-        """Returns once the started node may report ready. Raises StartupError if a new cluster cannot have its file."""
+        """Starts applying the cluster file, and returns once the node may report ready. Raises StartupError if the file
+        cannot be applied to a new cluster.
+        """
         is_new = _NO_RECORDS.issuperset(self._node.quorum.cache.image.topics.by_name)
         self._request = ApplyRequest(
             self._node_id, self._file, registry_url, self._reads_environment, is_new, expects_brokers
@@ -110,7 +118,7 @@ class ClusterFile:
         self._task = asyncio.create_task(self._continue(report))
 
     async def apply_after(self, reset: Callable[[], Awaitable[None]]) -> None:
-        """Empties a test node, and creates everything again. Raises StartupError."""
+        """Empties a test node by calling `reset`, and then applies the cluster file again. Raises StartupError."""
         await self._cancel()
         self._is_new = self._state.defers_auto_creation = True
         try:
@@ -146,7 +154,12 @@ class ClusterFile:
                 pause_s = 0.0  # Someone has edited the file, and probably applies it next.
 
     async def _until_outdated(self, report: ApplyReport) -> None:
-        """This broker may have no replica of the registry's topic, so a report of differences also expires."""
+        """Waits until the file is edited or, if it is not fully applied, until the metadata changes or `RETRY_MAX_S`
+        passes.
+
+        The time limit is needed because this broker may have no replica of the schema registry's topic, and so miss its
+        changes.
+        """
         clock = self._environment.clock
         differs, expiry_s = _state_of(report) is not ApplyState.APPLIED, clock.monotonic() + RETRY_MAX_S
         while await self._modification_times(list(self._modified)) == self._modified:

@@ -33,7 +33,7 @@ class SignalAction(Enum):
 
 
 class ShutdownRequest:
-    """Interprets the signals received so far."""
+    """Decides what each stop signal means: a clean stop, a repetition of the same request, or an immediate exit."""
 
     def __init__(self, monotonic: Callable[[], float], *, never_hurries: bool = False) -> None:
         self._monotonic = monotonic
