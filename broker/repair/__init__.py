@@ -1,4 +1,4 @@
-"""Finds damage in this broker's replicas, and repairs it from the other replicas.
+"""Finds damage in this broker's replicas, and repairs it from the other replicas. Read `service.py` first.
 
 The scrubber (scrubber.py), a reader, or the loading of a log suspects a segment. The repair service (service.py) then
 schedules an attempt (log_repair.py), which verifies the segment, marks its damaged offsets as *holes*, and fills them

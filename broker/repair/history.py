@@ -1,6 +1,8 @@
-"""Stores the scrubber's position, the recent repairs, the differences between replicas and the chosen sides across
-restarts. If the file is lost, the scrubber starts over and finds the differences again, and earlier repairs no longer
-count towards a failing disk. The other brokers have the choices too.
+"""The file that keeps the repair state across restarts: the scrubber's position, recent repairs, the differences
+between replicas, and which replica was chosen to resolve each.
+
+If the file is lost, the scrubber starts over and finds the differences again, and earlier repairs no longer count
+towards a failing disk. The other brokers have the choices too.
 """
 
 from __future__ import annotations
@@ -27,12 +29,12 @@ REPAIRS_KEPT: Final = 1000
 class Repair(NamedTuple):
     time_ms: int
     directory_id: Uuid | None
-    """None unless the disk was at fault."""
+    """The id of the log directory if its disk caused the damage; otherwise None."""
     segment: str
 
 
 class Difference(msgspec.Struct, frozen=True, gc=False):
-    """An offset at which this broker has another record than some other replica."""
+    """An offset at which this broker's record differs from another replica's."""
 
     topic: str
     partition: int
@@ -42,9 +44,11 @@ class Difference(msgspec.Struct, frozen=True, gc=False):
     """The hash of each broker's record, when it was last read."""
     found_ms: int
     search_end: int | None = None
-    """Set once `offset` no longer differs. The difference ends when the log has been compared up to here."""
+    """The offset up to which the log must still be compared before the difference ends. None while `offset` differs."""
     search_offsets: dict[int, int] = {}
-    """Where that comparison continues with each other broker. A further difference interrupts it."""
+    """The offset at which the comparison up to `search_end` continues, by the other broker's id. A new difference
+    interrupts it.
+    """
 
     @property
     def is_ending(self) -> bool:
@@ -68,7 +72,9 @@ class Difference(msgspec.Struct, frozen=True, gc=False):
 
 
 class Choice(NamedTuple):
-    """The replicas of a partition differed, and the records of the leader in this epoch were kept."""
+    """How a difference between a partition's replicas was resolved: the records of the leader in this epoch were
+    kept.
+    """
 
     topic_id: Uuid
     partition: int
@@ -96,9 +102,11 @@ class History(msgspec.Struct):
     skipped: dict[str, str] = {}
     """The logs that the scrubber could not read completely when it last tried, each with the cause."""
     differences: dict[str, Difference] = {}
-    """By the name of the partition."""
+    """The known differences between replicas, by partition name."""
     choices: Choices = ()
-    """They stay as long as their topics, because the backup can return to an earlier point, or be off for a while."""
+    """The latest choice between differing replicas of each partition. It is kept as long as the topic exists, because
+    the backup can return to an earlier point, or be off for a while.
+    """
 
     def recent_repairs(self, now_ms: int) -> list[Repair]:
         return [each for each in self.repairs if abs(now_ms - each.time_ms) < DAY_MS]
@@ -125,7 +133,7 @@ class HistoryFile:
             self.content = msgspec.json.decode(data, type=History)
 
     async def store(self) -> bool:
-        """Returns whether the file was written."""
+        """Writes the history to its file, and returns whether that succeeded."""
         lane = self._environment.executor.lane("run-state")
         data = to_json(self.content)
         with suppress(OSError):  # The logs report the disk's trouble.

@@ -48,11 +48,13 @@ SYNC_TIMEOUT_S: Final = 30.0
 COMPARED_BATCHES_MAX: Final = 8
 PAUSE_S: Final = 0.2
 STEPS_PER_JOB: Final = 8
-"""A job for each megabyte would take a quarter of the CPU time."""
+"""The number of verification steps per executor call. One call per megabyte would take a quarter of the CPU time."""
 
 OnRead = Callable[[int], Awaitable[None]]
 OnRepair = Callable[[Replica, Segment, bool], None]
-"""The last argument says whether the disk had changed bytes, rather than someone deleted a file."""
+"""A callback for a repaired segment. Its last argument is True if the disk corrupted bytes, and False for other causes,
+such as a deleted file.
+"""
 
 
 class LogChangedError(Exception):
@@ -71,7 +73,7 @@ class LogRepair:
         self._lane = manager.executor.lane(f"{replica.log.log_dir}:scrub")
         self._verifier = LogVerifier(replica.log, bypasses_cache=True)
         self.difference: OtherRecordsError | None = None
-        """Set if the attempt has left intact batches alone that differ from another replica's."""
+        """Set if the attempt found intact batches that differ from another replica's. It leaves them unchanged."""
 
     def _end_of(self, segment: Segment) -> int:
         """Returns where the segment ends. Raises LogChangedError if it is no longer part of the log."""
@@ -93,7 +95,9 @@ class LogRepair:
         return await self._replica.change_log(checked)
 
     async def _change_on_thread(self, segment: Segment, work: Callable[[], None]) -> None:
-        """Like `_change`, for work that blocks on the disk. Appends wait meanwhile."""
+        """Runs a change of the log that blocks on the disk on a thread, while appends wait. Raises LogChangedError if
+        the segment is no longer part of the log.
+        """
         done: asyncio.Future[Exception | None] = asyncio.get_running_loop().create_future()
 
         def checked() -> None:
@@ -112,7 +116,9 @@ class LogRepair:
     async def verify(
         self, segment: Segment, on_read: OnRead | None = None, digests: DigestBuilder | None = None
     ) -> SegmentReport:
-        """Reads the segment from the disk, and changes nothing. `on_read` gets the byte counts, and may pause."""
+        """Reads a segment from the disk and reports its damage, without changing anything. `on_read` is called with the
+        number of bytes read, and may pause.
+        """
         size, end_offset = await self._change(segment, lambda: (segment.size, self._end_of(segment)))
         steps = self._verifier.steps(segment, size, end_offset, digests)
         try:
@@ -126,7 +132,9 @@ class LogRepair:
         return self._verifier.report
 
     async def check(self, segment: Segment) -> None:
-        """Verifies the segment. It records holes, rebuilds wrong indexes, and compares doubts with other replicas."""
+        """Verifies a segment, records its holes, rebuilds wrong indexes, and compares suspicious batches with other
+        replicas.
+        """
         log = self._log
         report = await self.verify(segment)
         is_damaged = bool(report.holes) or report.has_wrong_indexes
@@ -154,7 +162,9 @@ class LogRepair:
                 await self._fill(segment, await self._lane.run(widen_gaps, segment, report.doubts), peers)
 
     async def _compare_doubts(self, segment: Segment, doubts: Sequence[Defect], peers: Peers) -> None:
-        """Finds other records also where their batches would not fit into the place of the local ones."""
+        """Compares the committed batches in suspicious ranges with an in-sync replica, and sets `difference` if records
+        differ. Unlike filling, this also works where the other replica's batches have other boundaries.
+        """
         batches = await self._lane.run(
             lambda: [each for doubt in doubts for each in read_intact_batches(segment, doubt)]
         )
@@ -211,7 +221,9 @@ class LogRepair:
         logger.warning("%s: rebuilt the leader epochs, which went beyond the leader's", log.topic_partition)
 
     async def compare_gap(self, peers: Peers) -> None:
-        """Stops reporting a gap if other replicas have it too. Earlier compaction may have left it."""
+        """Stops reporting a gap in the log's offsets if other replicas have it too, since compaction may have left
+        it.
+        """
         log = self._log
         gap = self._log.missing
         if gap is None or gap.verdict is not Verdict.COMPARE or not peers.ids:
@@ -277,13 +289,16 @@ class LogRepair:
             raise NoSourceError(problem)
 
     def _correct_epochs(self, batches: Sequence[RecordBatch]) -> None:
-        """Moves the start of an epoch back to a fetched batch. If the epoch's first batch was damaged, recovery has let
-        it begin too late."""
+        """Moves the start of a leader epoch back to a fetched batch. If the epoch's first batch was damaged, recovery
+        has recorded too late a start.
+        """
         for each in batches:
             self._log.leader_epochs.lower_start(each.partition_leader_epoch, each.base_offset)
 
     def _has_expected_epoch(self, batch: RecordBatch) -> bool:
-        """Whether a fetched batch agrees with this log's leader epochs. Otherwise it would raise the same doubt."""
+        """Whether a fetched batch agrees with this log's leader epochs. If not, the next check would suspect it
+        again.
+        """
         epochs = self._log.leader_epochs
         return batch.magic < CURRENT_MAGIC or not epochs.contradict(batch.last_offset, batch.partition_leader_epoch)
 
@@ -294,8 +309,9 @@ class LogRepair:
         return self._replica.state.is_leader or self._replica.state.is_follower_in_isr
 
     async def _fill(self, segment: Segment, defects: Sequence[Defect], peers: Peers) -> str:
-        """Replaces the segment with a repaired copy, if other replicas can supply any of its defects. Returns the
-        reason for the last defect that they cannot supply, or an empty string."""
+        """Replaces the segment with a repaired copy, if other replicas can supply the batches for any of its defects.
+        Returns why the last unrepaired defect remains, or an empty string.
+        """
         log = self._log
         problem = ""
         fillable = []
@@ -378,7 +394,9 @@ class LogRepair:
         log.end_merge()
 
     def _check_no_difference_before(self, end_offset: int) -> None:
-        """Below this offset, a merge removes the intact records that its source lacks."""
+        """Raises NoSourceError if the replicas differ below `end_offset`, where a merge would remove the intact records
+        that its source lacks.
+        """
         offset = self._manager.find_difference(self._replica.topic_partition, self._replica.topic_id)
         if offset is not None and offset < end_offset:
             raise NoSourceError(

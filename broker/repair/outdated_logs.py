@@ -1,4 +1,4 @@
-"""Schedules the new copies of outdated followers' logs (`recopy.py`), one at a time, and repeats failed ones."""
+"""Copies the logs of outdated followers again from their leaders (`recopy.py`), one at a time, and retries failures."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class OutdatedLogs:
         self._retries: dict[Replica, _Retry] = {}
 
     async def copy_all(self) -> None:
-        """Call this periodically."""
+        """Copies each outdated follower's log again, unless its retry is not due yet. Call this periodically."""
         manager = self._manager
         outdated = manager.removed_tombstones.outdated
         for replica in list(outdated):

@@ -107,7 +107,9 @@ class Peers:
                 yield batches
 
     async def compare(self, local: RecordBatch) -> bool:
-        """Returns whether an in-sync replica could be compared with an intact batch. Raises OtherRecordsError."""
+        """Compares an intact local batch with an in-sync replica's. Raises OtherRecordsError if the records differ, and
+        returns False if no replica could be read.
+        """
         for broker_id in self.in_sync:
             with suppress(NoSourceError, DecodeError):
                 records = await self._fetch(broker_id, local.base_offset, local.size)
@@ -175,7 +177,7 @@ class Peers:
         return usable
 
     async def find_log_start(self, broker_id: int, known_offset: int, leader_epoch: int) -> int:
-        """Returns the log start offset of a replica that has the known offset."""
+        """Returns another broker's log start offset, by fetching at `known_offset`, which that broker must have."""
         return (await self.fetch_partition(broker_id, known_offset, 1, leader_epoch)).log_start_offset
 
     async def _fetch(self, broker_id: int, offset: int, max_bytes: int) -> Buffer:

@@ -35,10 +35,12 @@ logger = logging.getLogger(__name__)
 
 PAUSE_S: Final = 0.2
 JOIN_WAIT_S: Final = 10.0
-"""A follower whose log the leader accepts joins the ISR within this time, once it has passed the high watermark."""
+"""How long to wait for a follower to join the ISR after its copy has reached the high watermark. If the leader accepts
+its log, it joins within this time.
+"""
 
 ReplaceLog = Callable[[Replica, Log, Callable[[], bool]], Awaitable[bool]]
-"""`ReplicaPublisher.replace_log`."""
+"""The type of `ReplicaPublisher.replace_log`, which swaps a replica's log for a copy."""
 
 
 class LogRecopy:
@@ -101,7 +103,8 @@ class LogRecopy:
 
     def _is_complete(self, copy: Log, high_watermark: int) -> bool:
         """Whether the copy may replace the old log. Reaching the leader's high watermark is not enough, because a
-        leader that has just started can report too low a one."""
+        leader that has just started can report one that is too low.
+        """
         return copy.log_end_offset >= max(high_watermark, self._removed_end, self._old.log_end_offset)
 
     def _append(self, copy: Log, data: FetchResponse.PartitionData, offset: int, now_ms: int) -> None:
@@ -145,17 +148,19 @@ class LogRecopy:
 
 
 class DifferentLogRecopy(LogRecopy):
-    """The follower keeps fetching into its old log, so the ISR does not shrink, and writes with acks=all continue.
+    """Copies the leader's log to replace a follower's log that has different records. The follower keeps fetching into
+    its old log meanwhile, so the ISR does not shrink, and writes with acks=all continue.
 
     The leader counts on every offset that this follower has reported, but serves the copy only committed ones. So the
     fetching pauses at the end, and the copy takes the rest from the old log. That is right for the records that have
-    arrived since the copy began, because they are from the same leader and epoch."""
+    arrived since the copy began, because they are from the same leader and epoch.
+    """
 
     def __init__(self, manager: ReplicaManager, replica: Replica, replace_log: ReplaceLog, known_offset: int) -> None:
         super().__init__(manager, replica, replace_log)
         self._known_offset = known_offset
         self._doubtful_end = self._old.log_end_offset
-        """The old log may have other records below this offset."""
+        """The offset below which the old log's records may differ from the leader's."""
         self._waiting_since_s: float | None = None
 
     async def _find_start(self, copy: Log, peers: Peers) -> int:

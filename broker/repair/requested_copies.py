@@ -50,7 +50,7 @@ class RequestedCopies:
         self._manager = manager
         self._replace_log = replace_log
         self._jobs: dict[tuple[Uuid, int], _Job] = {}
-        """The last one of each replica."""
+        """The latest copy job of each replica, by topic id and partition."""
         self._is_requested = asyncio.Event()
 
     async def handle(self, data: bytes, *, has_backup: bool) -> bytes:
@@ -117,7 +117,7 @@ class RequestedCopies:
             job.recopy = None
 
     async def _run(self, job: _Job) -> str | None:
-        """Returns why the job has failed."""
+        """Runs a requested copy. Returns the reason if it fails, and otherwise None."""
         call = job.call
         replica = self._manager.by_id.get((call.topic_id, call.partition))
         if (problem := self._find_obstacle(replica, call)) is not None:
@@ -154,7 +154,9 @@ class RequestedCopies:
         return None
 
     async def _copy_log(self, job: _Job, replica: Replica) -> str | None:
-        """Returns why the old log is still in place."""
+        """Replaces a follower's log with a copy of the leader's. Returns the reason if that fails, and otherwise
+        None.
+        """
         from broker.repair.peers import NoSourceError  # Most nodes never need these.
         from broker.repair.recopy import DifferentLogRecopy
 

@@ -31,10 +31,10 @@ from storage.readable_log import floor_of
 logger = logging.getLogger(__name__)
 
 FIRST_DELAY_S: Final = 600.0
-"""A node that has just started has other work, and most test nodes are gone by then."""
+"""The delay before the first scrub. A node that has just started has other work, and most test nodes stop sooner."""
 STORE_INTERVAL_S: Final = 60.0
 SEGMENT_COST_BYTES: Final = 64 << 10
-"""Opening a segment counts as this much, so that thousands of small ones are spread out too."""
+"""The bytes charged to the rate limit for opening a segment, so that thousands of small segments are spread out too."""
 ATTEMPTS_MAX: Final = 5
 
 
@@ -52,7 +52,9 @@ class Scrubber:
         config: Callable[[], NodeConfig],
         scrub_metadata: Callable[[], Awaitable[bool]],
     ) -> None:
-        """`scrub_metadata` returns whether the metadata log is intact, or is so again."""
+        """Creates the scrubber. `scrub_metadata` checks the metadata log, and returns whether it is intact or was
+        repaired.
+        """
         self._manager = manager
         self._clock = manager.clock
         self._repairs = repairs
@@ -112,7 +114,9 @@ class Scrubber:
                 self.start(None)
 
     def start(self, bytes_per_second: int | None) -> None:
-        """Starts a new pass at this rate; 0 means no limit. None continues the scheduled pass instead."""
+        """Starts a new scrub of all logs at this rate; 0 means no limit. With None, it starts or resumes the scheduled
+        scrub.
+        """
         history = self._history.content
         if self._task is not None:
             self._task.cancel()
@@ -129,7 +133,9 @@ class Scrubber:
         self._task = asyncio.get_running_loop().create_task(self._run(comparison), name="scrubber")
 
     def _will_read(self, name: TopicPartition) -> bool:
-        """All brokers read in the same order, so two passes never wait for each other."""
+        """Whether the running scrub has yet to finish this partition. All brokers read in the same order, so two scrubs
+        never wait for each other.
+        """
         return self._is_running and (self._last_read is None or _order(*name) > _order(*self._last_read))
 
     async def stop(self) -> None:

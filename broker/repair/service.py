@@ -41,9 +41,9 @@ RETRY_MAX_S: Final = 30.0
 ATTEMPTS_AT_ONCE: Final = 4
 READS_PER_SURVEY: Final = 8
 DIFFERENCES_LISTED: Final = 400
-"""No more fit into a status."""
+"""The maximum number of differences listed, which is as many as fit into a status response."""
 RECHECK_BYTES_PER_S: Final = 8 << 20
-"""Readers that keep asking for a check of the same segment cause no more reading than this."""
+"""The rate at which a segment is checked again if readers keep suspecting it."""
 
 
 @dataclass(slots=True)
@@ -57,7 +57,7 @@ class _Case:
     failures: int = 0
     problem: str = ""
     is_local_problem: bool = False
-    """Whether another replica would serve the partition better."""
+    """Whether the repair fails for a reason local to this broker, so that another replica would be a better leader."""
     has_resigned: bool = False
 
 
@@ -68,7 +68,7 @@ def _has_impossible_epoch(replica: Replica) -> bool:
 
 
 def _describe_accepted(log: Log) -> str:
-    """Describes the losses that the log has accepted, until retention has passed them."""
+    """Describes the lost offset ranges that the log continues without, except those that retention has passed."""
     losses = [each for each in log.damage.accepted if log.log_start_offset <= each.end_offset]
     return "; ".join(f"the partition continues without {each}" for each in losses)
 
@@ -99,14 +99,17 @@ class RepairService:
         self._slots = asyncio.Semaphore(ATTEMPTS_AT_ONCE)
         self._checked_until_s: dict[tuple[TopicPartition, int], float] = {}
         self._lagging: set[tuple[TopicPartition, int]] = set()
-        """The offsets that followers were asking for at the last survey, although there are records."""
+        """The partitions and offsets that followers were fetching at the last survey, although the log had more
+        records.
+        """
         self._read: dict[TopicPartition, None] = {}
         """The logs whose last read is to be checked, in order."""
         self._gaps: set[tuple[TopicPartition, int]] = set()
         self._missing: dict[str, str] = {}
         self.differences: dict[Replica, int] = {}
-        """An offset at which each of these has other intact records than another replica, as a repair has noticed.
-        The comparison takes it over once it can read that offset on both sides."""
+        """For each replica in which a repair found intact records that differ from another replica's, the offset. The
+        comparison takes over once it can read that offset on both sides.
+        """
         self._is_stopped = False
         self.repairs = 0
         manager.directories.on_suspicion = self._suspect_from_any_thread
@@ -167,11 +170,12 @@ class RepairService:
         return sum(bool(each.suspects) for each in self._cases.values())
 
     async def survey(self) -> None:
-        """Looks for work, and updates the reports. Call this periodically.
+        """Looks for replicas that need a check or a repair, and updates the reports. Call this periodically.
 
         It picks up the logs that were loaded with holes. It also checks the offsets at which followers or consumers
         have stopped: a broker sends batches unchecked, so a reader that gets no further may be the only sign of
-        damage."""
+        damage.
+        """
         manager = self._manager
         lagging = set()
         missing = {}
@@ -227,7 +231,7 @@ class RepairService:
     # Repairing.
 
     async def _attempt(self, replica: Replica, case: _Case) -> None:
-        """Runs one repair, and then closes the case or schedules the next attempt."""
+        """Makes one attempt to repair a replica, and schedules the next attempt if work remains."""
         async with self._slots:
             case.is_local_problem = False
             try:

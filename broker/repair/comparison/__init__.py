@@ -1,4 +1,5 @@
-"""Compares this broker's replicas with those of other brokers, and keeps the differences that it has proven.
+"""Compares this broker's replicas with those of other brokers, and stores the differences that it has proven. Read
+`rules.py` first.
 
     messages.py     the call between brokers
     rules.py        pure: which offsets may be compared, what counts as proof, and when a difference ends

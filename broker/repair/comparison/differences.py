@@ -1,4 +1,4 @@
-"""Stores the differences that this broker has proven, and checks each again until it ends.
+"""Stores the proven differences between this broker's replicas and others, and checks each again until it is resolved.
 
 A partition has one difference at a time, and it may hide later ones. So when its offset no longer differs, it is
 *ending*: it stays until the rest of the log has been compared with every other replica.
@@ -30,14 +30,14 @@ from broker.replication.replica_manager import ReplicaManager
 from protocol.ids import TopicPartition, Uuid
 
 Proofs = Mapping[Replica, Mapping[int, Proof]]
-"""By the other broker."""
+"""The evidence that local replicas differ from others, by replica and by the other broker's id."""
 
 CHECKS_AT_ONCE: Final = 20
-"""A check reads up to three batches on each replica."""
+"""The maximum number of differences checked in one round. A check reads up to three batches on each replica."""
 SEARCH_BYTES: Final = 32 << 20
-"""About this much is compared with each broker before the progress of the ending differences is stored."""
+"""About how many bytes are compared with each broker in one round of `search_some`, before progress is stored."""
 REPORT_VALID_S: Final = 60.0
-"""The brokers that have a side repeat their report with each check."""
+"""How long another broker's report of a difference stays valid. The brokers involved repeat it with each check."""
 
 
 class _Report(NamedTuple):
@@ -63,18 +63,19 @@ class Differences:
         self._suspects: dict[Replica, int] = {}
         """The offsets at which another broker or a repair has seen a difference."""
         self._reports: dict[Replica, _Report] = {}
-        """The differences between other replicas at offsets that this one has only in tiered storage. It has no side
-        there, but its later records are of one."""
+        """The differences that other brokers report at offsets which this replica has only in tiered storage. It cannot
+        be compared there, but its later records match one of the differing replicas.
+        """
         self._checked_epochs: dict[str, int] = {}
         """The partition epoch at each difference's last check."""
         self._searched_s: dict[str, float] = {}
-        """When each ending difference last had its turn."""
+        """When `search_some` last worked on each difference, by partition name."""
         self._lock = asyncio.Lock()
         self._is_unsaved = False
 
     @property
     def _stored(self) -> dict[str, Difference]:
-        """In the order of their next checks."""
+        """The stored differences by partition name, in the order in which they are checked next."""
         return self._history.content.differences
 
     def _find(self, replica: Replica) -> Difference | None:
@@ -87,7 +88,9 @@ class Differences:
         return None if known is None or known.is_ending else known.offset
 
     def list_known_or_suspected(self, name: TopicPartition, topic_id: Uuid) -> list[int]:
-        """Returns the offsets at which a log differs or may differ, and those where its comparison continues."""
+        """Returns the offsets at which a log differs or may differ from other replicas, and those at which an
+        unfinished comparison continues.
+        """
         known, replica = self._stored.get(str(name)), self._manager.find_by_id(topic_id, name.partition)
         offsets = [self._suspects[replica]] if replica in self._suspects else []
         if replica in self._reports:
@@ -103,7 +106,9 @@ class Differences:
                 self._reports[replica] = _Report(offset, self._manager.clock.monotonic() + REPORT_VALID_S)
 
     def mark_removed_records(self, queries: Sequence[Query], results: Sequence[Result]) -> list[Result]:
-        """Completes this broker's results with what only its differences tell."""
+        """Returns the results, with `RemovedRecord` wherever a query asks about a known difference whose local record
+        has since been removed.
+        """
         find = self._manager.find_by_id
         return [
             mark_removed(result, query.start_offset, self._find_offset(find(query.topic_id, query.partition)))
@@ -113,7 +118,9 @@ class Differences:
         ]
 
     async def note_copy(self, topic_id: Uuid, partition: int) -> None:
-        """Gives up this broker's side, because a copy of the leader's log has replaced its own."""
+        """Records that a copy of the leader's log has replaced this replica. Its difference ends once the rest of the
+        log has been compared.
+        """
         async with self._lock:
             replica = self._manager.find_by_id(topic_id, partition)
             if replica is not None and (known := self._find(replica)) is not None:
@@ -132,8 +139,10 @@ class Differences:
         history.choices = choices
 
     async def add(self, proofs: Proofs) -> None:
-        """Stores new differences, and asks the remaining replicas for their sides. A partition keeps the difference
-        that it has, because that may be with a broker that is unreachable now."""
+        """Stores newly proven differences, and asks the remaining replicas for their records at those offsets.
+
+        A partition that already has a difference keeps it, because it may involve a broker that is unreachable now.
+        """
         if not proofs:
             return
         async with self._lock:
@@ -148,7 +157,7 @@ class Differences:
         await self._save()
 
     async def check_some(self) -> None:
-        """Checks some of the differences, and of the suspected ones. Call this periodically."""
+        """Checks a limited number of the known and the suspected differences again. Call this periodically."""
         now_s = self._manager.clock.monotonic()
         self._reports = {replica: each for replica, each in self._reports.items() if now_s < each.until_s}
         if not (self._stored or self._suspects or self._is_unsaved):
@@ -173,7 +182,9 @@ class Differences:
             await self._save()
 
     def _choose_due(self) -> list[str]:
-        """Prefers the partitions that have changed, as their ISR does when a replica is copied again."""
+        """Returns the partitions whose differences to check next. Partitions whose metadata has changed come first,
+        because the ISR changes when a replica is copied again.
+        """
         epochs = self._checked_epochs
         changed = (name for name, each in self._stored.items() if epochs.get(name) != self._find_partition_epoch(each))
         return list(dict.fromkeys([*islice(changed, CHECKS_AT_ONCE), *islice(self._stored, CHECKS_AT_ONCE)]))
@@ -201,7 +212,9 @@ class Differences:
         return self._new(replica, first.offset, {self._own_id: first.own_hash, **others})
 
     async def _check(self, due: Mapping[Replica, Difference]) -> None:
-        """Reads the record at each offset from all replicas."""
+        """Reads the record at each difference's offset from all replicas, and updates or begins to end the
+        difference.
+        """
         if not due:
             return
         results = await self._read_records(due)
@@ -247,7 +260,9 @@ class Differences:
         self._set(replace(known, search_end=replica.log.log_end_offset, search_offsets=offsets))
 
     async def search_some(self) -> None:
-        """Compares a further part of the logs whose differences are ending. Call this periodically."""
+        """Continues comparing the logs whose known difference has disappeared, to find any later one. Call this
+        periodically.
+        """
         ending = {
             replica: each
             for each in self._stored.values()
@@ -299,14 +314,18 @@ class Differences:
         self._searched_s.pop(difference.name, None)
 
     async def _save(self) -> None:
-        """A write that fails, as on a full disk, is repeated with the next check."""
+        """Writes changed differences to the history file. A failed write, as on a full disk, is retried at the next
+        check.
+        """
         if self._is_unsaved:
             self._on_change()
             self._is_unsaved = not await self._history.store()
 
 
 def _find_rest(replica: Replica, ending: Difference, broker_id: int) -> range:
-    """Returns the offsets that are still to be compared with a broker. One that has got its replica later has none."""
+    """Returns the offsets still to be compared with a broker before a difference ends. The range is empty for a broker
+    that got its replica after that comparison began.
+    """
     if ending.search_end is None or broker_id not in ending.search_offsets:
         return range(0)
     log = replica.log

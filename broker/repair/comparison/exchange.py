@@ -1,4 +1,4 @@
-"""A connection to another broker, over which the searches of many replicas advance together."""
+"""Runs the comparisons of many replicas with one other broker, over one connection."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from storage.damage.range_reader import RangeDigest, RangeRecords
 TIMEOUT_S: Final = 20.0
 
 Pace = Callable[[int], Awaitable[None]]
-"""Pauses after so many bytes were read."""
+"""A rate limiter: it is called with a number of bytes read, and pauses accordingly."""
 
 
 class NoComparisonError(Exception):
@@ -51,7 +51,9 @@ class Exchange:
             self._connection.close()
 
     async def ask(self, call: CompareReplicas) -> list[Result]:
-        """Raises NoComparisonError."""
+        """Sends queries to the other broker, and returns one result for each. Raises NoComparisonError if that
+        fails.
+        """
         fetchers = self._manager.fetchers
         endpoint = fetchers.endpoint_of(self._broker_id)
         if endpoint is None or not self._manager.is_alive(self._broker_id):
@@ -92,7 +94,9 @@ class Exchange:
             await pace(sum(map(estimate_read_bytes, owns)))
 
     async def _read_same_ranges(self, queries: Sequence[Query], others: Sequence[Result]) -> list[Result]:
-        """Reads as far as the other broker did, in the same leader epoch. Any other result of it is repeated."""
+        """Reads from the local replicas the same ranges that the other broker has read, in the same leader epoch. Where
+        it has read nothing, its result is returned instead.
+        """
         wanted = {
             number: replace(query, end_offset=other.end_offset)
             for number, (query, other) in enumerate(zip(queries, others, strict=True))

@@ -22,11 +22,11 @@ _Offset: TypeAlias = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)]
 
 class QueryKind(IntEnum):
     KEPT_DIGESTS = 0
-    """The digests from the scrubber's last pass. This reads nothing."""
+    """Asks for the digests from the scrubber's last pass, which needs no disk read."""
     DIGEST = 1
     RECORDS = 2
     DIFFERENT_RECORD = 3
-    """Like RECORDS, for one offset at which the caller has a difference. The other broker then checks it too."""
+    """Asks for the record at an offset where the caller has found a difference. The other broker then checks it too."""
 
 
 class Query(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -36,15 +36,17 @@ class Query(msgspec.Struct, frozen=True, array_like=True, gc=False):
     kind: QueryKind
     start_offset: _Offset
     end_offset: _Offset
-    """The caller knows that the records before it are committed."""
+    """The end of the requested range. The caller knows that the records before it are committed."""
 
 
 class CompareReplicas(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
     queries: Annotated[list[Query], msgspec.Meta(max_length=QUERIES_MAX)]
     max_age_s: float = 0.0
-    """Older kept digests are of no use."""
+    """The maximum age of the scrubber's digests that the caller accepts."""
     scrub_rate: int | None = None
-    """Set by a requested pass that would wait for the digests of another at the same rate."""
+    """The rate of the caller's scrub, if a user requested it. A broker that is scrubbing at the same rate answers
+    `TryLater` until it has the digests.
+    """
 
 
 class Omission(StrEnum):
@@ -65,11 +67,15 @@ TEMPORARY_OMISSIONS: Final = frozenset({Omission.UNREACHABLE, Omission.NOT_IN_SY
 
 
 class NotInSync(msgspec.Struct, frozen=True, array_like=True, tag="not in sync", gc=False):
-    """The replica is absent, in another leader epoch, or may still have to truncate."""
+    """The result for a replica that cannot be compared: it is absent, in another leader epoch, or may still
+    truncate.
+    """
 
 
 class TryLater(msgspec.Struct, frozen=True, array_like=True, tag="later", gc=False):
-    """The call has read enough, or the running pass will soon have the digests."""
+    """The result for a query to repeat later: the call has reached its read limit, or a running scrub will soon have
+    the digests.
+    """
 
 
 class Bounds(msgspec.Struct, frozen=True, array_like=True, tag="bounds", gc=False):
@@ -81,17 +87,19 @@ class Bounds(msgspec.Struct, frozen=True, array_like=True, tag="bounds", gc=Fals
 
 
 class RemovedRecord(msgspec.Struct, frozen=True, array_like=True, tag="removed", gc=False):
-    """The replica has a difference at that offset, and retention or compaction has removed its record since."""
+    """The result for an offset at which the replica differed, but whose record retention or compaction has since
+    removed.
+    """
 
 
 class KeptDigests(msgspec.Struct, frozen=True, array_like=True, tag="kept", gc=False):
     start_offset: int
     clean_offset: int
-    """The cleaner's position, or 0."""
+    """The offset up to which the log is compacted, or 0."""
     digests: LogDigests | None
 
 
 Result: TypeAlias = (
     NotInSync | TryLater | Bounds | RemovedRecord | KeptDigests | RangeDigest | RangeRecords | UnreadableRange
 )
-"""A reply is a list with one for each query."""
+"""The result of one comparison query. A reply is a list with one result per query."""

@@ -29,10 +29,11 @@ from storage.damage.range_reader import RangeDigest, RangeRecords, read_digest, 
 from storage.log import Log
 
 RANGE_BYTES: Final = 4 << 20
-"""How much of a range the other broker reads at once. The caller allows more, so that its range ends at the same
-offset."""
+"""The most bytes of a range that a broker reads for one query. The caller reads up to four times as much of its own
+log, so that it can reach the same offset.
+"""
 CALL_BYTES: Final = 16 << 20
-"""After this much, the remaining queries of a call have to be repeated."""
+"""The most bytes read for one call. The remaining queries get `TryLater`."""
 QUERY_COST_BYTES: Final = 16 << 10
 RECORD_COST_BYTES: Final = 1 << 10
 
@@ -59,7 +60,7 @@ class _DiskRead(NamedTuple):
 
 
 class RunningPass(NamedTuple):
-    """A pass that a user has requested."""
+    """A scrub that a user has requested: its rate, and a function that tells whether it has yet to read a partition."""
 
     rate: int
     will_read: Callable[[TopicPartition], bool]
@@ -78,7 +79,7 @@ class Responder:
         self._kept = {name: each for name, each in self._kept.items() if name in self._manager.by_name}
 
     async def respond(self, call: CompareReplicas) -> list[Result]:
-        """Answers another broker."""
+        """Answers another broker's comparison queries from the local replicas."""
         results = await self._read_all(call.queries, is_own=False)
         for number, query in enumerate(call.queries):
             if query.kind is QueryKind.KEPT_DIGESTS:
@@ -86,7 +87,7 @@ class Responder:
         return results
 
     async def read(self, queries: Sequence[Query]) -> list[Result]:
-        """Answers this broker, below its own high watermarks."""
+        """Answers this broker's own comparison queries, reading only below its high watermarks."""
         return await self._read_all(queries, is_own=True)
 
     def is_comparable(self, replica: Replica) -> bool:
@@ -144,7 +145,9 @@ class Responder:
         return results
 
     def _check_unchanged(self, read: _DiskRead, result: Result, *, is_own: bool) -> Result:
-        """Discards a result if an election, a truncation or a deletion has overtaken the read."""
+        """Returns the result of a disk read, unless an election, truncation or deletion during the read has invalidated
+        it.
+        """
         found = self._find(read.query, is_own=is_own)
         if found is None or found[0] is not read.log or read.log.truncations != read.truncations:
             return NotInSync()

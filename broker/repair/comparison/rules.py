@@ -14,7 +14,7 @@ from storage.damage.range_reader import RangeRecords, RecordHash
 class ReplicaFacts(NamedTuple):
     leader_epoch: int
     has_matched_leader: bool
-    """Whether it leads, or the leader of this epoch has accepted its log without a further truncation."""
+    """Whether the replica is the leader, or the current leader has accepted its log without further truncation."""
     is_in_isr: bool
     high_watermark: int
     log_end_offset: int
@@ -30,13 +30,14 @@ class DigestComparison(NamedTuple):
     equal_bytes: int
     different: list[range]
     unknown: list[range]
-    """The offsets for which a side has no digest with the same boundaries."""
+    """The offset ranges that cannot be compared, because the replicas have no digests with the same boundaries."""
     unknown_bytes: int
-    """An upper bound."""
+    """An upper bound for the size of the `unknown` ranges."""
 
 
 def find_comparable_end(replica: ReplicaFacts, leader_epoch: int, committed_end: int) -> int | None:
-    """Returns up to where the replica must have the same records as the leader of that epoch, or None if it need not.
+    """Returns the offset up to which the replica must have the same records as the leader of `leader_epoch`; None if it
+    need not match that leader.
 
     A high watermark alone does not show that, since an unclean election or a loss replaces committed records. And a
     follower learns it late, so the caller's `committed_end` counts too, but only for a log that matches the leader's.
@@ -51,8 +52,10 @@ def find_comparable_end(replica: ReplicaFacts, leader_epoch: int, committed_end:
 def compare_digests(
     own: LogDigests, sizes: Sequence[int], other: LogDigests | None, offsets: range
 ) -> DigestComparison:
-    """Compares the offsets, which lie within `own`, between the boundaries that both sides have. `sizes` has the bytes
-    of each own range."""
+    """Compares two replicas' digests over `offsets`, between the range boundaries that both have.
+
+    `offsets` must lie within `own`. `sizes` has the bytes of each range of `own`.
+    """
     here, there = DigestLookup(own), DigestLookup(other or LogDigests(0, 0, 0, b""))
     shared = {each for each in here.numbers.keys() & there.numbers.keys() if offsets.start <= each <= offsets.stop}
     equal_bytes = unknown_bytes = 0
@@ -82,10 +85,11 @@ def find_proof(own: Sequence[RecordHash], other: Sequence[RecordHash]) -> Proof 
 def update_hashes(
     known: Mapping[int, int], replicas: Collection[int], offset: int, results: Mapping[int, Result]
 ) -> dict[int, int]:
-    """Returns each broker's record at the offset of a difference, after a check. A broker keeps its known one unless it
-    shows another, or shows that it has none, or is no longer among the partition's `replicas`.
+    """Returns the hash of each broker's record at the offset of a difference, updated with the results of a check.
 
-    A broker whose record was removed keeps its side, until no replica is left that may serve one."""
+    A broker keeps its known hash unless it shows another record, shows that it has none, or is no longer in `replicas`.
+    A broker whose record was removed by retention or compaction keeps its hash, until all brokers' records are removed.
+    """
     hashes = dict(known)
     for broker_id, result in results.items():
         if _lacks_offset(result, offset):
@@ -99,8 +103,11 @@ def update_hashes(
 
 
 def mark_removed(result: Result, offset: int, own_difference: int | None) -> Result:
-    """Returns a replica's answer about the offset of a difference. `own_difference` is the offset of the one that its
-    broker has for this log. Only that broker can tell a removed record from one that a new copy never had."""
+    """Returns `RemovedRecord` in place of `result` if the replica has lost the record at which it is known to differ.
+
+    `own_difference` is the offset of the difference that the replica's broker has stored. Only that broker can tell a
+    removed record from one that a new copy never had.
+    """
     is_truncated = isinstance(result, Bounds) and offset >= result.log_end_offset
     is_removed = offset == own_difference and _lacks_offset(result, offset) and not is_truncated
     return RemovedRecord() if is_removed else result
@@ -113,5 +120,7 @@ def _lacks_offset(result: Result, offset: int) -> bool:
 
 
 def is_difference(hashes: Mapping[int, int], own_id: int) -> bool:
-    """A broker reports only a difference in which it has a side, because it could not check any other."""
+    """Whether the brokers' record hashes differ and include this broker's. It reports no other difference, because it
+    could not check it.
+    """
     return own_id in hashes and len(set(hashes.values())) > 1

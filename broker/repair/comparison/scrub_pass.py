@@ -37,11 +37,11 @@ from storage.log import Log
 from storage.readable_log import floor_of
 
 BATCH_BYTES: Final = 256 << 20
-"""The logs are compared whenever the pass has read this much, so that a restart wastes little."""
+"""How many bytes a scrub reads between comparisons with other brokers, so that a restart wastes little work."""
 SMALL_END_BYTES: Final = 4 * RANGE_BYTES_MIN
 SMALL_END_SHARE: Final = 1 / 12
 START_SPREAD_S: Final = 2.0
-"""One command starts the passes of all brokers within this time."""
+"""The time within which one command is expected to start the scrubs of all brokers."""
 WAIT_MAX_S: Final = 600.0
 POLL_S: Final = 0.02
 POLL_MAX_S: Final = 0.5
@@ -52,7 +52,7 @@ NO_OTHER_REPLICA: Final = "a partition has no other replica"
 @dataclass(slots=True)
 class Coverage:
     compared_bytes: int = 0
-    """The bytes that all other replicas have too."""
+    """The number of bytes that were found to be equal on all replicas."""
     uncompared_bytes: int = 0
     reasons: set[str] = field(default_factory=set)
 
@@ -64,10 +64,10 @@ class ScrubbedLog:
     truncations: int
     digests: DigestBuilder
     compacted_bytes: int
-    """The size of the segments below the cleaner's position."""
+    """The size of the log's compacted segments, which are not compared."""
     unread_bytes: int = 0
     searches: dict[int, Search] = field(default_factory=dict)
-    """By the other broker."""
+    """The comparison of this log with each other replica, by broker id."""
 
     @property
     def size(self) -> int:
@@ -91,7 +91,9 @@ class PassComparison:
         requested_rate: int | None,
         interval_s: float,
     ) -> None:
-        """`requested_rate` is None for a scheduled pass."""
+        """Starts the comparison for one scrub. `requested_rate` is the rate that a user asked for; None for a scheduled
+        scrub.
+        """
         self._manager = manager
         self._responder = responder
         self._differences = differences
@@ -107,7 +109,9 @@ class PassComparison:
         return len(self._waiting) >= QUERIES_MAX or self._waiting_bytes >= BATCH_BYTES
 
     def begin_log(self, replica: Replica, offset: int) -> ScrubbedLog | None:
-        """Prepares the digests of a log that the scrubber reads from this offset on, unless it needs none."""
+        """Starts collecting the digests of a log that the scrubber reads from `offset` on. Returns None if the log has
+        no committed records there, or no other replica.
+        """
         log = replica.log
         start_offset = max(offset, log.local_start_offset)
         if start_offset >= log.high_watermark:
@@ -202,7 +206,9 @@ class PassComparison:
             attempts += 1
 
     def _plan(self, scrubbed: ScrubbedLog, other: Result) -> Search:
-        """Compares the kept digests. Returns the search in the ranges that have to be read again."""
+        """Compares a log's digests with another broker's, and returns a search over the ranges that must be read
+        again.
+        """
         if not isinstance(other, KeptDigests):
             return _omit(Omission.NOT_IN_SYNC)
         own, log = scrubbed.digests.build(), scrubbed.log

@@ -15,7 +15,9 @@ from storage.damage.range_reader import RangeDigest, RangeRecords, UnreadableRan
 
 SMALL_RANGE_BYTES: Final = 16 << 10
 MISMATCHES_MAX: Final = 512
-"""Replicas that were compacted differently mismatch everywhere, and prove nothing."""
+"""The number of mismatches without a differing record after which a search gives up. Replicas that were compacted
+differently mismatch everywhere, which proves nothing.
+"""
 FIRST_STEP_BACK: Final = 64
 
 
@@ -27,11 +29,14 @@ class Read(NamedTuple):
 
 class Search:
     def __init__(self, ranges: Iterable[range], *, goes_back: bool = False, max_bytes: int | None = None) -> None:
-        """With `goes_back`, a proof is followed by a search before it, as far as the records keep differing. The search
-        ends after `max_bytes` of equal batches."""
+        """Creates a search for a differing record in the offset ranges.
+
+        With `goes_back`, it continues backwards from a difference for as long as the records differ. It ends after
+        `max_bytes` of equal batches.
+        """
         ordered = sorted(ranges, key=lambda each: each.start, reverse=True)
         self._reads = [Read(QueryKind.DIGEST, each.start, each.stop) for each in ordered if each]
-        """A stack, with the lowest offsets on top."""
+        """The reads still to do, as a stack with the lowest offsets on top."""
         self._step_back = FIRST_STEP_BACK if goes_back else 0
         self._max_bytes = max_bytes
         self._mismatches = 0
@@ -46,7 +51,9 @@ class Search:
         return self._reads[-1] if self._reads else None
 
     def find_next_offset(self, wanted: range, searched_end: int) -> int | None:
-        """Returns the first of the wanted offsets that is left after a search up to `searched_end`, if any."""
+        """Returns the offset in `wanted` at which a later search must continue, or None if nothing is left.
+        `searched_end` is the end of the range that this search was given.
+        """
         if self.proof is not None:
             return self.proof.offset
         offset = max(wanted.start, searched_end if self._resume_offset is None else self._resume_offset)
@@ -63,7 +70,7 @@ class Search:
         self._reads.clear()
 
     def take(self, own: Result, other: Result) -> None:
-        """Takes the results of `next_read`. The own one ends no later than the other."""
+        """Advances the search with both brokers' results for `next_read`. `own` must not end later than `other`."""
         if isinstance(own, TryLater) or isinstance(other, TryLater):
             return
         read = self._reads.pop()

@@ -1,4 +1,6 @@
-"""Responds to other brokers, compares the followers that return, and has the known differences checked again."""
+"""Runs the comparison of replicas: answers other brokers, compares followers that return, and rechecks known
+differences.
+"""
 
 from __future__ import annotations
 
@@ -49,7 +51,9 @@ class ComparisonService:
         self._retry_s = 0.0
 
     async def handle(self, request: bytes) -> bytes:
-        """Answers another broker. Raises ApiError."""
+        """Decodes another broker's comparison call, and returns the encoded results. Raises ApiError if it is
+        malformed.
+        """
         try:
             call = msgspec.msgpack.decode(request, type=CompareReplicas)
         except msgspec.DecodeError as error:
@@ -74,14 +78,17 @@ class ComparisonService:
         return PassComparison(self._manager, self.responder, self.differences, pace, requested_rate, interval_s)
 
     async def check_differences(self) -> None:
-        """Call this periodically."""
+        """Checks some known differences again, along with those that repairs have noticed. Call this periodically."""
         for replica, offset in self._repairs.differences.items():
             self.differences.suspect(replica, offset)
         await self.differences.check_some()
 
     async def compare_returned(self) -> None:
-        """Compares the last batch that each returned follower has kept with its leader's, once that is committed. After
-        a return to another history, that batch is the likeliest to differ. Call this periodically."""
+        """Compares the last batch of each follower that has returned with the leader's, once that batch is committed.
+        Call this periodically.
+
+        If the follower comes from another history, that batch is the likeliest to differ.
+        """
         returned, clock = self._manager.fetchers.returned_followers, self._manager.clock
         if not returned or clock.monotonic() < self._retry_s:
             return
@@ -103,7 +110,9 @@ class ComparisonService:
         self._retry_s = clock.monotonic() + delay_s
 
     def _choose_peer(self, replica: Replica) -> int | None:
-        """Returns the leader. A replica that has become the leader itself takes an in-sync follower, if it has one."""
+        """Returns the broker to compare a returned replica with: its leader, or an in-sync follower if it now leads
+        itself. Returns None if there is none.
+        """
         state, own_id = replica.state, self._manager.fetchers.settings.broker_id
         if state.is_leader:
             if len(state.replicas) == 1:
@@ -112,7 +121,9 @@ class ComparisonService:
         return state.leader_id if state.leader_id >= 0 else None
 
     async def _compare_last_batches(self, broker_id: int, replicas: Sequence[Replica]) -> bool:
-        """Returns False if some have to be tried again."""
+        """Compares each replica's last batch from before its return with a broker's. Returns False if some must be
+        retried.
+        """
         returned = self._manager.fetchers.returned_followers
         is_complete = True
         with closing(Exchange(self._manager, self.responder, broker_id)) as exchange:
