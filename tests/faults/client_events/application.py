@@ -22,7 +22,7 @@ class Application:
         self.acknowledged, self.rejected, self.read, self.ended = set(), set(), set(), set()
         self._written_topics = self.topics
         self._lock = Lock()
-        self._command = library.command(self.name)
+        self._command = library.command()
 
     def start(self, bootstrap, directory):
         self.log_file = directory / f"{self.name}.log"

@@ -20,6 +20,10 @@ type sender func(topic string, value []byte) error
 var ctx = context.Background()
 
 func main() {
+	if os.Args[1] == "workload" {
+		runWorkload(os.Args[2], os.Args[3:])
+		return
+	}
 	libraries := map[string]func([]string, string, []string) sender{
 		"franz-go": startFranz, "Sarama": startSarama, "kafka-go": startKafkaGo,
 	}

@@ -1,0 +1,1 @@
+"""Runs the same applications against the previous release and the current code. README.md describes it."""
