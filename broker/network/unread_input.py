@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import socket
 from collections.abc import Iterable
 from typing import Any, cast
 
@@ -35,7 +36,7 @@ class _UnreadInputTransport:
     """Discards all writes, and begins paused. No further bytes can arrive, so a read never has to wait."""
 
     def __init__(self, descriptor: int, protocol: asyncio.BufferedProtocol) -> None:
-        self._descriptor = descriptor
+        self._socket = socket.socket(fileno=descriptor)
         self._protocol: asyncio.BufferedProtocol | None = protocol
         self._loop = asyncio.get_running_loop()
         self._next_read: asyncio.Handle | None = None
@@ -52,7 +53,7 @@ class _UnreadInputTransport:
     def _read(self, protocol: asyncio.BufferedProtocol) -> None:
         self._next_read = None
         try:
-            count = os.readv(self._descriptor, [protocol.get_buffer(-1)])
+            count = os.readv(self._socket.fileno(), [protocol.get_buffer(-1)])
         except OSError:
             count = 0
         if count:
@@ -65,7 +66,7 @@ class _UnreadInputTransport:
         protocol, self._protocol = self._protocol, None
         if protocol is not None:
             self.pause_reading()
-            os.close(self._descriptor)
+            self._socket.close()
             self._loop.call_soon(protocol.connection_lost, None)
 
     abort = close
@@ -86,4 +87,4 @@ class _UnreadInputTransport:
         """Nothing is buffered."""
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
-        return default
+        return self._socket if name == "socket" else default

@@ -27,8 +27,9 @@ DELAYED_ACK_S: Final = 0.04
 """A receiver that does not read acknowledges this much later, which makes the round trip look longer."""
 UNDERESTIMATE_MAX: Final = 3
 """The delay may also come from the link. A response then takes up to this many times `RESPONSE_S`."""
-PAUSE_S: Final = 1.0
-"""A consumer that has sent no fetch for this long is pausing. An idle one sends one every 500 ms by default."""
+PAUSE_S: Final = 2.0
+"""A consumer is pausing if it has neither fetched nor waited for the link this long. An application that exits while
+it reads is not, so its next start gets a small response, and its first record soon."""
 KEPT_S: Final = 3600.0
 PAUSED_CONSUMERS_MAX: Final = 1000
 
@@ -56,39 +57,41 @@ def _estimate_transfer_s(before: TcpInfo, after: TcpInfo) -> float:
 class ResponseLimit:
     """The limit for the responses on one connection."""
 
-    __slots__ = ("_last", "consumer", "has_delivered", "max_bytes", "read_order", "updated_s")
+    __slots__ = ("_has_delivered", "_last", "_updated_s", "consumer", "max_bytes", "read_order")
 
     def __init__(self, consumer: Hashable, info: TcpInfo, now_s: float, max_bytes: int = FIRST_BYTES) -> None:
         self.consumer = consumer
         """It is equal for the successive connections of a consumer."""
         self._last = info
-        self.updated_s = now_s
+        self._updated_s = now_s
         self.max_bytes = max_bytes
-        self.has_delivered = False
+        self._has_delivered = False
         """Whether the consumer has fetched again after a response that was more than a small one."""
         self.read_order: dict[object, int] = {}
         """For a consumer without a session, the place of each partition in its next fetch."""
 
     def update(self, info: TcpInfo, now_s: float) -> None:
         """Takes the statistics at the next request, which acknowledges the last response."""
-        self.has_delivered |= info.acked_bytes - self._last.acked_bytes >= BYTES_MIN
-        self.max_bytes = self.compute_next(info)
-        self._last, self.updated_s = info, now_s
-
-    def compute_next(self, info: TcpInfo) -> int:
-        """Returns the limit that follows from the bytes that were sent since the last request."""
         size, transfer_s = info.acked_bytes - self._last.acked_bytes, _estimate_transfer_s(self._last, info)
+        self._has_delivered |= size >= BYTES_MIN
+        self._last, self._updated_s = info, now_s
         deliverable = int(size * RESPONSE_S / max(transfer_s, RESPONSE_S / GROWTH_MAX))
         # A quick response lowers nothing: a small one takes a round trip on any link.
-        return max(deliverable, BYTES_MIN if transfer_s > RESPONSE_S else self.max_bytes)
+        self.max_bytes = max(deliverable, BYTES_MIN if transfer_s > RESPONSE_S else self.max_bytes)
+
+    def may_pass_on(self, info: TcpInfo, now_s: float) -> bool:
+        """Whether the connection, which has closed with these statistics, has done so during a pause.
+
+        A long unfinished transfer may have timed out because the link has become slower. A limit under which no
+        response has arrived may be wrong, as behind a proxy, whose slow link looks like a pause.
+        """
+        size, transfer_s = info.acked_bytes - self._last.acked_bytes, _estimate_transfer_s(self._last, info)
+        fits_link = transfer_s <= RESPONSE_S or size * RESPONSE_S / transfer_s >= self.max_bytes
+        return self._has_delivered and fits_link and now_s - self._updated_s - transfer_s >= PAUSE_S
 
 
 class PausedConsumers:
-    """Keeps the limits of consumers whose connection has closed during a pause, each for the consumer's next one.
-
-    A limit is passed on only by a connection on which a response has arrived. So a wrong limit cannot make one
-    connection after another time out, as it could behind a proxy, whose slow link looks like a pause.
-    """
+    """Keeps the limits of consumers whose connection has closed during a pause, each for the consumer's next one."""
 
     def __init__(self) -> None:
         self._limits: dict[Hashable, list[tuple[int, float]]] = {}
@@ -96,11 +99,9 @@ class PausedConsumers:
         self._count = 0
 
     def on_closed(self, limit: ResponseLimit, info: TcpInfo | None, now_s: float) -> None:
-        """`info` has the connection's last statistics, which show whether it has timed out because of the link."""
-        if info is None or not limit.has_delivered or now_s - limit.updated_s < PAUSE_S:
+        """`info` has the connection's last statistics, if they can still be read."""
+        if info is None or not limit.may_pass_on(info, now_s):
             return
-        if limit.compute_next(info) < limit.max_bytes:
-            return  # The link has become slower, and an unfinished transfer does not show how slow.
         if self._count >= PAUSED_CONSUMERS_MAX:
             self._count -= len(self._limits.pop(next(iter(self._limits))))
         self._limits.setdefault(limit.consumer, []).append((limit.max_bytes, now_s))

@@ -1,7 +1,6 @@
 """The limit of a distant consumer's responses follows its link, and not its pauses."""
 
 import socket
-import struct
 import sys
 
 import pytest
@@ -69,6 +68,7 @@ def test_each_connection_that_closes_during_a_pause_passes_its_limit_to_one_othe
     [
         pytest.param(FAST, 0.5, 1, id="the application has exited"),
         pytest.param(PAUSED._replace(window_full_s=0), 40, 41, id="the link has become slow"),
+        pytest.param(FAST._replace(busy_s=1.9), 2.5, 3, id="it has exited, and the node learns that late"),
         pytest.param(None, 40, 41, id="the statistics are unknown"),
         pytest.param(PAUSED, 40, 40 + KEPT_S, id="the limit is old"),
     ],
@@ -95,15 +95,23 @@ def test_the_oldest_consumer_is_forgotten_first():
 
 @pytest.mark.skipif(sys.platform != "linux", reason="TCP_INFO needs Linux")
 @pytest.mark.parametrize("has_tls", [False, True])
-async def test_a_real_connection_that_is_reset_passes_its_limit_on(has_tls):
+@pytest.mark.parametrize("closes_first", [False, True])
+async def test_a_real_connection_that_ends_during_a_response_passes_its_limit_on(has_tls, closes_first):
+    """Java closes first if it has just emptied its socket. The rest of the response then causes the reset."""
     async with serving(security=ListenerSecurity("SSL", SERVER) if has_tls else OPEN) as harness:
         client, server = await harness.connect(NAMELESS.tls() if has_tls else None), harness.server
         client.send(b"aping")
         await client.receive()
         [connection] = server.connections
-        limit = ResponseLimit("shop", connection.read_tcp_info(), server.monotonic() - 40, GROWN_BYTES)
-        limit.has_delivered, connection.response_limit = True, limit
-        client.writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        info, fetched_s = connection.read_tcp_info(), server.monotonic() - 40
+        connection.response_limit = ResponseLimit("shop", info._replace(acked_bytes=info.acked_bytes - FIRST_BYTES), 0)
+        connection.response_limit.update(info, fetched_s)
+        harness.toy.parts[b"big"] = [bytes(30 << 20)]
+        client.send(b"abig")
+        await until(lambda: connection.read_tcp_info().window_full_s)
+        if closes_first:
+            with client.writer.get_extra_info("socket").dup() as duplicate:  # uvloop's own socket has no `shutdown`.
+                duplicate.shutdown(socket.SHUT_WR)
         client.writer.transport.abort()
         await until(lambda: not server.connections)
-        assert server.paused_consumers.create_limit("shop", START, server.monotonic()).max_bytes == GROWN_BYTES
+        assert server.paused_consumers.create_limit("shop", START, server.monotonic()).max_bytes >= GROWN_BYTES
