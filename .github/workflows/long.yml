@@ -17,6 +17,7 @@ jobs:
       matrix:
         shard:
           - client-events
+          - previous-release
           - incidents
           - simulation
           - disk-faults

@@ -8,6 +8,7 @@ from pathlib import PurePosixPath
 
 LONG_SHARDS = {
     "client-events": ["tests/faults/client_events/test_events.py"],
+    "previous-release": ["tests/faults/client_events/comparison"],
     "incidents": ["tests/faults/incidents", "tests/faults/client_events/test_impaired_nodes.py"],
     "simulation": ["tests/faults/simulation", "tests/faults/elections", "tests/faults/fuzz"],
     "disk-faults": ["tests/faults/crash", "tests/faults/power", "tests/faults/repair"],
