@@ -13,6 +13,9 @@ from admin.diagnosis.snapshot import Broker, Snapshot
 from common.quantities import duration_text
 
 SOON_S: Final = 3 * 86_400
+SHORTEN_RETENTION: Final = (
+    "enlarge the disk, or lower the retention of a large topic. This command deletes its records older than a day"
+)
 
 
 def find(snapshot: Snapshot) -> Iterator[Finding]:
@@ -25,7 +28,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
                     f"the disk of {path} on broker {broker.id} will be full in {duration_text(round(left_s))}, at "
                     "the rate of the last day",
                     advise(
-                        "enlarge the disk, or lower the retention of a large topic",
+                        SHORTEN_RETENTION,
                         suggest_command(snapshot, "config", "set", "topic", "TOPIC", "retention.ms=86400000"),
                     ),
                     _subject(broker, path),

@@ -87,7 +87,9 @@ def _describe_backlog(backlog: Backlog, snapshot: Snapshot) -> Finding:
     if backlog.kind is BacklogKind.STOPPED:  # Without members, nothing shows which topics the group still wants.
         delete = suggest_command(snapshot, "group", "delete-offsets", f"--topic={backlog.topic}", names=[backlog.group])
         remedies.append(advise(f"If it will never read {backlog.topic} again", delete))
-    remedies.append(advise("If the wait is intended, set a higher limit in milliseconds, or -1 for none", turn_off))
+    remedies.append(
+        advise("If the wait is intended, turn this check off, or set a higher limit in milliseconds", turn_off)
+    )
     return Finding(
         kinds.find_kind(backlog.kind, like=kinds.GROUP_STUCK),
         Severity.NOTE,

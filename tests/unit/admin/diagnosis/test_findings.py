@@ -530,7 +530,7 @@ def test_a_voter_that_has_never_caught_up_is_not_behind_for_decades():
     voter(silent_ms=0, lag=40)(snapshot)
     snapshot.quorum.voters[2].caught_up_ms = -1
     (found,) = findings(snapshot)
-    assert found.text.endswith("not been up to date since the leader was elected")
+    assert found.text.endswith("not been up to date since the last controller election")
 
 
 @pytest.mark.parametrize(
