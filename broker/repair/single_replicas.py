@@ -28,7 +28,7 @@ def may_accept_loss(topic: str, replicas: tuple[int, ...], node_id: int, *, is_t
 
 
 def find_lost_ends(directories: LogDirectories) -> dict[Log, range]:
-    """Returns the loaded logs that lack their last segments, with the lost offsets. This blocks on the disk."""
+    """Returns the loaded logs that lack their last segments, each with its lost offsets. Blocks on the disk."""
     found = {}
     for directory in directories.online:
         high_watermarks = directories.read_high_watermarks(directory)
@@ -41,7 +41,7 @@ def find_lost_ends(directories: LogDirectories) -> dict[Log, range]:
 def select_acceptable(
     lost_ends: Mapping[Log, range], image: MetadataImage, node_id: int, is_tiered: Callable[[str], bool]
 ) -> dict[Log, range]:
-    """Returns those of the lost ends that their logs may give up."""
+    """Filters `lost_ends` to the logs that may continue without their lost records (see `may_accept_loss`)."""
     selected = {}
     for log, lost in lost_ends.items():
         topic, index = log.topic_partition
@@ -52,7 +52,9 @@ def select_acceptable(
 
 
 def accept_lost_ends(directories: LogDirectories, lost_ends: Mapping[Log, range], now_ms: int) -> None:
-    """Continues the logs after their lost ends. This blocks on the disk, and no replica may use the logs yet."""
+    """Makes each log continue after its lost offsets. Blocks on the disk, and must run before any replica uses the
+    logs.
+    """
     for log, lost in lost_ends.items():
         accept_lost_end(log, lost, now_ms)
         directories.note(log)

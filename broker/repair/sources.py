@@ -10,7 +10,7 @@ from storage.log import Log
 
 
 class Content(NamedTuple):
-    """A replica's records in a range of offsets. A greater tuple is better, because fewer records may mean a loss."""
+    """How much of an offset range a replica has. A greater tuple is better, because fewer records may mean a loss."""
 
     is_intact: bool
     records: int
@@ -24,11 +24,13 @@ class Source(NamedTuple):
     of_log: Content
     broker_id: int
     compacted_holes: list[Defect]
-    """Those in which it skips offsets."""
+    """The local holes within which this source has fewer records than offsets, as after compaction."""
 
 
 async def rank_sources(peers: Peers, log: Log, end_offset: int) -> list[Source]:
-    """Returns the in-sync replicas that can make a hole smaller, the best first. Raises NoSourceError without one."""
+    """Returns the in-sync replicas that can fill at least part of a hole, best first. Raises NoSourceError if there is
+    none.
+    """
     sources = []
     problems = []
     for broker_id in peers.in_sync:
