@@ -1,4 +1,4 @@
-"""Authentication, authorization and quotas.
+"""Authentication, authorization and quotas. Read `listener_security.py` first, and `authorizer.py` for ACLs.
 
     listener_security.py   the TLS and SASL requirements of one listener
     login.py               SASL authentication; mechanisms.py has the mechanisms, protocol/sasl their messages

@@ -15,7 +15,7 @@ from protocol.messages.delete_acls import DeleteAclsRequest
 from protocol.messages.describe_acls import DescribeAclsRequest
 
 _TYPE, _NAME, _PATTERN, _PRINCIPAL, _HOST, _OPERATION, _PERMISSION = map(itemgetter, range(7))
-"""Indexes of an Acl's fields, for speed: a filter may scan 100,000 ACLs."""
+"""Getters for an Acl's fields by index, which is faster than by name: a filter may scan 100,000 ACLs."""
 
 ACLS_AT_ONCE: Final = 200
 FEW: Final = 5
@@ -25,7 +25,7 @@ FilterRequest: TypeAlias = DescribeAclsRequest | DeleteAclsRequest.DeleteAclsFil
 
 
 class AclFilter(NamedTuple):
-    """A field that is null or ANY matches everything."""
+    """The filter of a DescribeAcls or DeleteAcls request. A field that is None or ANY matches everything."""
 
     resource_type: int
     name: str | None
@@ -82,10 +82,14 @@ class AclFilter(NamedTuple):
 
 
 class FilteredAcls:
-    """Applies many filters in steps. A filter that names a resource or a principal scans only its ACLs."""
+    """Finds the ACLs that match each of a request's filters, in time-sliced steps. With many filters, it first indexes
+    the ACLs by resource name or principal.
+    """
 
     def __init__(self, acls: Mapping[Uuid, Acl], filters: int) -> None:
-        """`filters` is their number: for a few, scanning all ACLs is faster than indexing them."""
+        """Prepares to search `acls`. `filters` is the number of filters: for a few, scanning is faster than
+        indexing.
+        """
         self._acls = acls
         self._is_sorted = filters > FEW
         self._by_name: dict[str, list[Entry]] | None = None

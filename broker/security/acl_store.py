@@ -25,17 +25,19 @@ _ALLOWED_BY: Final = {
     ),
     Operation.DESCRIBE_CONFIGS: frozenset({Operation.DESCRIBE_CONFIGS, Operation.ALTER_CONFIGS, Operation.ALL}),
 }
-"""Implied operations: Read implies Describe, and so on. This applies to allow ACLs only."""
+"""The operations whose allow ACLs also allow each of these: Read implies Describe, and so on. Deny ACLs imply
+nothing.
+"""
 
 PrincipalAndHost = tuple[str, str]
-"""Either may be a wildcard."""
+"""The principal and the host of an ACL. Either may be a wildcard."""
 Rules = dict[PrincipalAndHost, tuple[Acl, ...]]
 K = TypeVar("K")
 V = TypeVar("V")
 
 
 ACLS_A_NAME: Final = 30
-"""Scanning this many ACLs takes as long as looking up one name."""
+"""How many ACLs can be scanned in the time that it takes to look up one resource name."""
 
 
 class Patterns:
@@ -69,7 +71,7 @@ class Patterns:
 
 
 def patterns_of(acls: Iterable[Acl], operations: Iterable[int], permission: int) -> Patterns:
-    """Returns the patterns of the ACLs that allow, or deny, one of the operations."""
+    """Returns the resource patterns of the ACLs that have this permission type for any of the operations."""
     wanted, permission = frozenset(map(int, operations)), int(permission)  # plain ints compare faster
     chosen = [acl for acl in acls if acl.operation in wanted and acl.permission_type == permission]
     return Patterns(
@@ -134,11 +136,14 @@ class AclStore:
         self._count = 0
         self._networks = Networks()
         self._own: set[int] | None = None
-        """The `id`s of the innermost mappings that are not shared with another store. None means all."""
+        """The `id`s of the inner mappings that this store does not share with another, and may change in place. None
+        means that it shares none.
+        """
 
     def copy(self) -> AclStore:
-        """Returns a copy-on-write store. This one stays unchanged until `settle` is called. The cost is one step per
-        name, plus the changes."""
+        """Returns a copy-on-write copy, at a cost proportional to the number of names. Changes to the copy do not
+        affect this store until `settle` is called on the copy.
+        """
         copied = type(self)()
         copied._kinds = {resource_type: kind.copy() for resource_type, kind in self._kinds.items()}
         copied._count = self._count
@@ -147,7 +152,7 @@ class AclStore:
         return copied
 
     def settle(self) -> None:
-        """Declares that the original of this copy is no longer used."""
+        """Ends copy-on-write for this copy. Call it once the original store is no longer used."""
         self._own = None
 
     def _to_change(self, mappings: dict[str, dict[K, V]], name: str) -> dict[K, V]:
@@ -244,8 +249,9 @@ class AclStore:
         *,
         default: bool,
     ) -> Set[str] | None:
-        """Returns the denied names, with `default` for names without ACLs. Returns None if checking each name is as
-        fast."""
+        """Returns the resource names for which the operation is denied. `default` says whether names without ACLs are
+        allowed. Returns None if checking each name separately would be as fast.
+        """
         kind = self._kinds.get(resource_type, _ResourceAcls())
         identities = dict.fromkeys((principal, EVERYONE))
         if sum(len(kind.by_principal.get(each, ())) for each in identities) > len(names) * ACLS_A_NAME:
@@ -310,5 +316,7 @@ _NOTHING: Final = AclDecision(None, False)
 
 
 def _order(acl: Acl) -> tuple[int, str, str]:
-    """Kafka's order of the ACLs of one resource. Its audit log names the first deny and the last allow."""
+    """Returns the sort key for Kafka's order of one resource's ACLs. Its audit log names the first deny and the last
+    allow.
+    """
     return acl.operation, acl.principal, acl.host

@@ -22,7 +22,9 @@ LINES_AT_ONCE: Final = 64
 DELETE_RECORDS_INTERVAL_S: Final = 60.0
 DELETE_RECORDS_KEYS_MAX: Final = 1000
 OWN_PRINCIPAL: Final = "this-node"
-"""Stands for the node itself, for example when it creates an internal topic. Every real principal has a colon."""
+"""The principal logged for the node's own changes, such as creating an internal topic. It cannot be a real principal,
+because it has no colon.
+"""
 
 
 class Change(NamedTuple):
@@ -31,12 +33,12 @@ class Change(NamedTuple):
 
 
 def change(action: str, *more: tuple[str, object], **fields: object) -> Change:
-    """`more` are fields whose names are not constant."""
+    """Builds an audit log entry. `more` holds (name, value) pairs for fields whose names are not constant."""
     return Change(action, (*fields.items(), *more))
 
 
 def log_changes(origin: Origin, changes: Iterable[Change]) -> None:
-    """Writes a line for each change. Beyond the first few it continues in later loop iterations."""
+    """Writes an audit line for each change. A long list is continued in later loop iterations."""
     if logger.isEnabledFor(logging.INFO):
         principal = OWN_PRINCIPAL if origin.is_own else origin.principal
         sender = format_fields(
@@ -70,16 +72,19 @@ class _HeldBack:
 
 
 class RecordDeletionLog:
-    """Limits the lines for DeleteRecords, which Kafka Streams sends all the time.
+    """Writes the audit lines for DeleteRecords at a limited rate, because Kafka Streams sends that request constantly.
 
     The first deletion of a principal, an address and a topic is logged at once. Further ones within the interval become
-    one line at its end."""
+    one line at its end.
+    """
 
     def __init__(self) -> None:
         self._held: dict[tuple[str, str, str], _HeldBack] = {}
 
     def add(self, origin: Origin, topic: str, offsets: Mapping[int, int]) -> None:
-        """`offsets` are the new log start offsets by partition."""
+        """Logs a deletion of records, or holds it back for the next summary line. `offsets` has the new log start
+        offset of each partition.
+        """
         key = origin.principal, origin.client_host, topic
         held = self._held.get(key)
         if held is not None:

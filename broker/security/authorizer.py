@@ -33,7 +33,7 @@ audit_logger = logging.getLogger("kafka.authorizer.logger")
 
 GRANTED_MAX: Final = 10_000
 FEW: Final = 50
-"""Up to this many names are checked individually."""
+"""The most resource names that are authorized one by one. More are checked in bulk."""
 LINES_AT_ONCE: Final = 100
 """Denials logged per loop iteration. A request may have tens of thousands of topics."""
 UNLOGGED_MAX: Final = 50_000
@@ -50,8 +50,9 @@ class Authorizer:
     def __init__(
         self, super_users: Iterable[str], on_denied: DenialListener | None, *, allows_without_acl: bool = False
     ) -> None:
-        """`on_denied` gets the denials of resources that a request names. `allows_without_acl` is the decision for
-        resources without ACLs."""
+        """Creates an authorizer without ACLs. `on_denied` is called for each denied resource that a request names.
+        `allows_without_acl` is the decision for resources without ACLs.
+        """
         self._super_users = frozenset(super_users)
         self._allows_without_acl = allows_without_acl
         self._acls = AclStore()
@@ -75,9 +76,10 @@ class Authorizer:
         log: bool = True,
         references: int = 1,
     ) -> bool:
-        """Tells whether the ACLs authorize the sender. `references` is how often the request names the resource.
+        """Whether the sender may perform the operation on the resource.
 
-        Turn off `log` to keep denials of resources that the request does not name out of the log.
+        `references` is how often the request names the resource, for the log. Pass `log=False` for a resource that the
+        request does not name, so that a denial is not logged.
         """
         question = origin.principal, origin.client_host, operation, resource, name
         if question in self._granted and not audit_logger.isEnabledFor(logging.DEBUG):
@@ -113,8 +115,10 @@ class Authorizer:
         names: Iterable[str],
         resource: ResourceType = ResourceType.TOPIC,
     ) -> bool:
-        """Whether `refused` would allow all names, without logging. A caller that uses the result must call
-        `relied_on`."""
+        """Whether the operation is allowed on all names: a check for the fast paths that logs and counts nothing.
+
+        A caller that acts on the result must call `relied_on`. It is always False while grants are being logged.
+        """
         if audit_logger.isEnabledFor(logging.DEBUG):
             return False
         if principal in self._super_users:
@@ -197,7 +201,7 @@ class Authorizer:
     def explain(
         self, principal: str, client_host: str, operation: Operation, resource: ResourceType, name: str
     ) -> tuple[bool, Acl | None]:
-        """Returns whether the ACLs allow it, and the one that decides. Nothing is logged or counted."""
+        """Returns whether the ACLs allow the operation, and the deciding ACL. Nothing is logged or counted."""
         verdict = self._acls.verdict(principal, java_address(client_host), operation, resource, name)
         return self._is_allowed(verdict), verdict.acl
 

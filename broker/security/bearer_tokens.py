@@ -101,7 +101,9 @@ class SignedTokens:
         self.keys = SigningKeys(url, fetch, refreshing, context.executor, context.clock.monotonic)
 
     def _warn_of_what_is_missing(self, sasl: SaslProperties) -> None:
-        """Apache Kafka 4.4 does not start without these keys. Earlier releases did, and so did Barnabas."""
+        """Warns if no expected audience or issuer is configured. Apache Kafka 4.4 refuses to start then, but its
+        earlier releases and Barnabas's did not.
+        """
         if not self._audience and not self._takes_any_audience:
             logger.warning(
                 "listener %s: %s is not set, so OAUTHBEARER refuses every token with an audience; set it to the "
@@ -179,7 +181,7 @@ def _is_true(sasl: SaslProperties, name: str) -> bool:
 
 
 class UnsignedTokens:
-    """The unsigned tokens that Kafka's clients create when no token endpoint is configured."""
+    """Validates the unsigned tokens that Kafka's clients create when no token endpoint is configured."""
 
     def __init__(self, sasl: SaslProperties, wall_ms: Callable[[], int]) -> None:
         module = sasl.find_module(OAUTHBEARER)

@@ -50,7 +50,9 @@ _RESERVED: Final = {
     (ResourceType.GROUP, REGISTRY_GROUP_ID),
     *((ResourceType.TOPIC, each) for each in (*INTERNAL_TOPICS, REPLAYS_TOPIC)),
 }
-"""Nobody must be advised to grant these. The registry reports its own denials."""
+"""The internal resources whose denials are ignored, because nobody should be advised to grant access to them. The
+schema registry reports its own denials.
+"""
 
 
 def is_relevant(api_key: int, operation: Operation, resource: ResourceType, name: str) -> bool:
@@ -62,5 +64,7 @@ def is_relevant(api_key: int, operation: Operation, resource: ResourceType, name
 
 
 def is_optional(api_key: int, operation: Operation) -> bool:
-    """Some frameworks need a topic's settings or its automatic creation, but most clients only try."""
+    """Whether most clients work despite this denial. They only try to read a topic's settings or to auto-create it,
+    although some frameworks depend on that.
+    """
     return operation is Operation.DESCRIBE_CONFIGS or (api_key == apis.METADATA and operation is Operation.CREATE)

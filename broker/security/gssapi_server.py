@@ -44,7 +44,7 @@ class _Rule(NamedTuple):
 
 
 class KerberosNames:
-    """`sasl.kerberos.principal.to.local.rules`: from a Kerberos principal to a user name.
+    """Maps Kerberos principals to user names, by `sasl.kerberos.principal.to.local.rules`.
 
         DEFAULT                           alice@REALM and alice/host@REALM are alice, in this node's realm only
         RULE:[1:$1@$0](.*@OTHER)s/@.*//L  by the number of parts: a format, a pattern and a replacement
@@ -53,12 +53,12 @@ class KerberosNames:
     """
 
     def __init__(self, rules: Sequence[str], realm: str) -> None:
-        """`realm` is the node's default realm. Raises CredentialsError."""
+        """Parses the rules. `realm` is the node's default realm. Raises CredentialsError for an invalid rule."""
         self._realm = realm
         self._rules = [_parse_rule(rule) for rule in rules]
 
     def name_of(self, principal: str) -> str:
-        """Raises NoMatchingRuleError."""
+        """Returns the user name for a Kerberos principal. Raises NoMatchingRuleError if no rule yields a valid name."""
         found = _PRINCIPAL.fullmatch(principal)
         if found is None:
             raise NoMatchingRuleError(f"{principal} is not a Kerberos principal with a realm")
@@ -74,7 +74,7 @@ class KerberosNames:
 
 
 def _parse_rule(text: str) -> _Rule | None:
-    """Returns None for DEFAULT."""
+    """Parses one rule for mapping Kerberos principals. Returns None for DEFAULT."""
     found = _RULE.fullmatch(text)
     if found is None:
         raise CredentialsError(f"{RULES}: {text} is not a valid rule")
@@ -104,7 +104,7 @@ def _apply_rule(rule: _Rule, parts: Sequence[str]) -> str | None:
 
 
 def gssapi_servers(sasl: SaslProperties) -> Callable[[], GssapiServer]:
-    """Returns a factory of servers. Raises CredentialsError."""
+    """Loads the service's key from the keytab, and returns a factory of GSSAPI exchanges. Raises CredentialsError."""
     gssapi = library()
     options = sasl.module(GSSAPI).options
     principal, keytab = options.get("principal", ""), keytab_of(options)

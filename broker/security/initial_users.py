@@ -27,7 +27,8 @@ def credential_records(passwords: Mapping[str, str], random: Random) -> Iterator
 
 
 def warn_of_other_passwords(config: NodeConfig, image: MetadataImage) -> None:
-    """Otherwise an operator who changes a password in the settings would believe that the old one is revoked.
+    """Warns if the cluster's SCRAM passwords differ from those in `barnabas.initial.scram.users`. Otherwise an operator
+    who changes a password in the settings would believe that the old one is revoked.
 
     It hashes each password, so call it off the event loop.
     """

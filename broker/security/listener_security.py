@@ -47,8 +47,10 @@ class ListenerSecurity:
         sasl: SaslConfig | None = None,
         now_ms: Callable[[], int] | None = None,
     ) -> None:
-        """`protocol` is the security protocol, and `sasl` is required if that uses SASL. `now_ms` selects among the
-        keys of a store, and defaults to the system clock. Raises CredentialsError."""
+        """Sets up a listener's security, and loads its keys and certificates. `protocol` is the security protocol, and
+        `sasl` is required if that uses SASL. `now_ms` selects among the keys of a store, and defaults to the system
+        clock. Raises CredentialsError.
+        """
         self.protocol = protocol
         self._sasl = sasl
         self.is_over_tls = protocol in OVER_TLS
@@ -59,7 +61,9 @@ class ListenerSecurity:
         self._tls_state = self.prepared(properties or {})
 
     def prepared(self, properties: Properties) -> TlsState | None:
-        """Loads the state for `adopt`. This reads files and may run on any thread. Raises CredentialsError."""
+        """Loads a new TLS state to pass to `adopt`; None on a listener without TLS. Reads files, and may run on any
+        thread. Raises CredentialsError.
+        """
         if not self.is_over_tls:
             return None
         from broker.security.tls_state import load_tls_state  # only needed with TLS or SASL

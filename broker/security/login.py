@@ -39,7 +39,7 @@ class Session(NamedTuple):
     is_by_token: bool = False
     """Whether the client authenticated with a delegation token."""
     credential: UsedCredential | None = None
-    """None unless the mechanism is SCRAM."""
+    """The stored password or delegation token that the client used; None unless the mechanism is SCRAM."""
 
 
 class Mechanisms(Protocol):
@@ -49,7 +49,7 @@ class Mechanisms(Protocol):
     def mechanisms(self) -> tuple[str, ...]: ...
 
     def server(self, mechanism: str) -> SaslServer:
-        """Returns a new exchange."""
+        """Returns the server side of a new authentication exchange with this mechanism."""
         ...
 
     def max_session_ms(self, mechanism: str) -> int:
@@ -60,7 +60,7 @@ class Mechanisms(Protocol):
 class SaslResponse(NamedTuple):
     token: bytes
     session: Session | None = None
-    """Set once the client is authenticated."""
+    """The authenticated session; None while the exchange continues."""
     lifetime_ms: int = 0
     """The session lifetime for the response; 0 means unlimited."""
 
@@ -84,7 +84,7 @@ class Login:
         wall_ms: Callable[[], int],
         before: Session | None = None,
     ) -> None:
-        """`before` is the session to re-authenticate."""
+        """Starts an authentication. For a re-authentication, `before` is the current session."""
         self._config = config
         self._monotonic = monotonic
         self._wall_ms = wall_ms
@@ -104,12 +104,12 @@ class Login:
 
     @property
     def refusal(self) -> str | None:
-        """The reason for an earlier error response, which some clients (aiokafka) ignore; None if there was none."""
+        """Why the client's bearer token was rejected, or None. Some clients (aiokafka) ignore that error response."""
         refused = self._server.refused if isinstance(self._server, BearerServer) else None
         return None if refused is None else str(refused)
 
     def find_existing_user(self, scram_users: Container[tuple[int, str]]) -> str | None:
-        """Returns the user of a failed login, even if its password is for the other SCRAM mechanism."""
+        """Returns the user name of a failed login if that user exists, even if only for the other SCRAM mechanism."""
         server = self._server
         if isinstance(server, ScramServer) and (name := server.refused_user):
             return name if any((each.type, name) in scram_users for each in MECHANISMS.values()) else None

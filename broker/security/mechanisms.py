@@ -67,7 +67,7 @@ _OTHER_ID: Final = "Authentication failed: Client requested an authorization id 
 
 class PlainServer:
     refused_user: str | None = None
-    """The existing user whose password was wrong."""
+    """The user's name if it exists but the password was wrong; otherwise None."""
 
     def __init__(self, passwords: Mapping[str, str]) -> None:
         self._passwords = passwords
@@ -150,7 +150,7 @@ FindSecret = Callable[[ScramMechanism, str, bool], ScramSecret]
 
 class ScramServer:
     def __init__(self, mechanism: ScramMechanism, find: FindSecret, nonce: str) -> None:
-        """`nonce` must be random and new for each exchange."""
+        """Starts a SCRAM exchange. `nonce` must be random and new for each exchange."""
         self._mechanism = mechanism
         self._find = find
         self._nonce = nonce
@@ -161,9 +161,10 @@ class ScramServer:
 
     @property
     def refused_user(self) -> str | None:
-        """The name that the client has failed to prove, unless it is a token's. It may not exist.
+        """The user name of a failed SCRAM exchange, which may not exist. None for a delegation token.
 
-        A client that is only too slow, as many are that start at once, has not shown a wrong password.
+        It is also None before the client has sent its proof: a slow client, as when many start at once, has not shown a
+        wrong password.
         """
         if self._first is None or self._first[0].is_token or not self._is_over or self.identity is not None:
             return None
@@ -222,7 +223,9 @@ class InvalidTokenError(Exception):
 
 class BearerServer:
     def __init__(self, validate: Callable[[str], Identity]) -> None:
-        """`validate` returns a token's identity, or raises InvalidTokenError or AuthenticationPendingError."""
+        """Starts an OAUTHBEARER exchange. `validate` returns a token's identity, or raises InvalidTokenError or
+        AuthenticationPendingError.
+        """
         self._validate = validate
         self.refused: CredentialsRejectedError | None = None
         self.identity: Identity | None = None

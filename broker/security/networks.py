@@ -23,7 +23,7 @@ class Networks:
         return Networks(self._counts)
 
     def count(self, host: str, change: int) -> None:
-        """Counts an added or removed ACL."""
+        """Adds `change` to the number of ACLs for a host, if that host is a CIDR range."""
         if "/" in host:
             self._counts[host] += change
             if not self._counts[host]:

@@ -14,10 +14,11 @@ class Origin(NamedTuple):
     client_id: str | None
     principal: str
     client_host: str
-    """The address, without the leading slash of Kafka's messages."""
+    """The client's IP address, without the leading slash that Kafka's messages show."""
     listener_name: str
-    """A forwarded request gets the listener of its envelope, as in Kafka. Empty for a node's requests to the controller
-    in its own process."""
+    """The listener on which the request arrived. A forwarded request gets the listener of its envelope, as in Kafka.
+    Empty for a node's requests to the controller in its own process.
+    """
     api_key: int = -1
     is_by_token: bool = False
     """Whether the client authenticated with a delegation token. Envelopes carry this flag."""

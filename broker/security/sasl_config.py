@@ -49,7 +49,7 @@ class SaslListenerConfig:
     def __init__(
         self, listener_name: str, properties: Mapping[str, str], read: ReadFile, context: LoginContext
     ) -> None:
-        """`properties` are those of the listener. Raises CredentialsError."""
+        """Sets up the enabled SASL mechanisms from the listener's properties. Raises CredentialsError."""
         self._context = context
         self._sasl = SaslProperties(properties, read, listener_name)
         self.mechanisms = tuple(self._sasl.listed("sasl.enabled.mechanisms", "GSSAPI"))

@@ -32,7 +32,9 @@ class ScramArgumentError(Exception):
 
 
 def credential_record(text: str, random_bytes: bytes) -> UserScramCredentialRecord:
-    """`random_bytes` supplies the salt if none is given. Raises ScramArgumentError."""
+    """Parses one `--add-scram` argument into a credential record. `random_bytes` supplies the salt if none is given.
+    Raises ScramArgumentError.
+    """
     name, equals, rest = text.strip().partition("=")
     mechanism = MECHANISMS.get(name)
     if mechanism is None or not equals:

@@ -27,7 +27,9 @@ class ScramSecrets:
         tokens: TokenSecret | None,
         pepper: bytes,
     ) -> None:
-        """`pepper` is random, and seeds the decoys while there are no users to derive them from."""
+        """Creates the lookup. `pepper` is a random seed for decoy credentials, used while there is no user to derive
+        them from.
+        """
         self._image = image
         self._now_ms = now_ms
         self._tokens = tokens

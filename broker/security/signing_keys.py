@@ -57,7 +57,7 @@ def parse_keys(data: bytes) -> list[SigningKey]:
 
 
 def _parse_key(entry: Any) -> SigningKey | None:
-    """Returns None for a key that is malformed or not for signatures."""
+    """Parses one JSON Web Key. Returns None if it is malformed or not for signatures."""
     try:
         if entry.get("use") not in (None, "sig") or "verify" not in (entry.get("key_ops") or ["verify"]):
             return None
@@ -95,7 +95,7 @@ class SigningKeys:
     def __init__(
         self, location: str, fetch: Fetch, refreshing: RefreshPolicy, executor: Executor, monotonic: Callable[[], float]
     ) -> None:
-        """`location` is for the log."""
+        """Creates an empty key set, which `fetch` loads on first use. `location` is used only in log messages."""
         self._location = location
         self._fetch = fetch
         self._refreshing = refreshing
@@ -109,7 +109,7 @@ class SigningKeys:
 
     @property
     def is_known(self) -> bool:
-        """Whether the set has been read."""
+        """Whether the key set has been loaded at least once."""
         return self._keys is not None
 
     def outdated(self) -> asyncio.Future[None] | None:
@@ -127,7 +127,9 @@ class SigningKeys:
         return matching_keys(self._keys, header)
 
     def look_again(self) -> asyncio.Future[None] | None:
-        """Starts a refresh and returns its future; None if the last one was too recent."""
+        """Starts reloading the keys for a token with an unknown key, and returns the future. Returns None if the last
+        reload was too recent.
+        """
         if self._reading is None and self._monotonic() < (self._next_for_unknown_s if self.is_known else self._next_s):
             return None
         return self._refresh()

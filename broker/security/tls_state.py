@@ -33,13 +33,13 @@ class MappingError(ValueError):
 
 class _Rule(NamedTuple):
     pattern: re.Pattern[str] | None
-    """None stands for DEFAULT, which takes the name as it is."""
+    """The pattern that the distinguished name must match. None stands for DEFAULT, which keeps the name unchanged."""
     replacement: str = ""
     change_case: Callable[[str], str] = str
 
 
 class PrincipalMapper:
-    """`ssl.principal.mapping.rules`: from a certificate's distinguished name to a user name.
+    """Maps a certificate's distinguished name to a user name, by `ssl.principal.mapping.rules`.
 
         RULE:^CN=(.*?),.*$/$1/L,DEFAULT
 
@@ -48,7 +48,7 @@ class PrincipalMapper:
     """
 
     def __init__(self, rules: str = DEFAULT) -> None:
-        """Raises MappingError."""
+        """Parses the mapping rules. Raises MappingError if they are malformed."""
         self._text = rules
         texts = [match.group(1) for match in _SPLITTER.finditer(rules.strip())]
         self._rules = [rule for rule in map(_parse_rules, texts) if rule is not None]
@@ -127,7 +127,9 @@ class TlsState(NamedTuple):
 
 
 def load_tls_state(properties: Properties, read: ReadFile, now_ms: Now | None = None) -> TlsState:
-    """Raises CredentialsError."""
+    """Loads a listener's keys, certificates and principal mapping rules. Raises CredentialsError if they are
+    unusable.
+    """
     try:
         mapper = PrincipalMapper(properties.get("ssl.principal.mapping.rules", DEFAULT))
     except MappingError as error:
@@ -164,10 +166,11 @@ def check_inter_broker(old: TlsState, new: TlsState) -> None:
 
 
 def check_to_controllers(old: TlsState, new: TlsState) -> None:
-    """Raises CredentialsError if the new state would cut a node off from controllers with stores like its old ones.
+    """Raises CredentialsError if the new TLS state would stop this node from connecting to the controllers.
 
-    Open connections would hide that until the next election. Old stores that reject themselves differ from those of the
-    controllers, so they allow no conclusion.
+    The controllers are assumed to have stores like this node's old ones. Open connections would hide the problem until
+    the next election. If the old stores reject themselves, they must differ from the controllers', so nothing is
+    checked.
     """
     if not _handshake_problem(old, old) and (problem := _handshake_problem(old, new)):
         raise CredentialsError(
@@ -176,7 +179,7 @@ def check_to_controllers(old: TlsState, new: TlsState) -> None:
 
 
 def _handshake_problem(one: TlsState, other: TlsState) -> str | None:
-    """Returns why nodes with these states cannot connect in both directions."""
+    """Returns why nodes with these TLS states cannot connect to each other in both directions; None if they can."""
     for client, server in [(one, other)] if one is other else [(one, other), (other, one)]:
         nameless = client_context({**client.properties, IDENTIFICATION: ""}, client.stores)
         try:

@@ -22,7 +22,9 @@ class TokenSettings(NamedTuple):
 
 
 class TokenSecret:
-    """`delegation.token.secret.key`, the same on all nodes of a cluster."""
+    """The key from which the HMACs of delegation tokens are derived (`delegation.token.secret.key`). It must be the
+    same on all nodes.
+    """
 
     __slots__ = ("_by_hmac", "_key", "_known")
 
@@ -59,7 +61,7 @@ def may_renew(token: DelegationToken, principal: str) -> bool:
 
 
 def is_concerned(token: DelegationToken, principal: str) -> bool:
-    """Whether a user may always see the token."""
+    """Whether the principal is the token's owner, requester or renewer, and so may always describe it."""
     return may_renew(token, principal) or principal == token.requester
 
 

@@ -41,7 +41,7 @@ _ABSENT: Final = ""
 """Marks a missing part of an entity; real names are never empty."""
 
 _Key = tuple[str | None, str | None]
-"""User and client id. None stands for the default, `_ABSENT` for no such part."""
+"""The user and client id of a quota entity. None stands for the default entity, and `_ABSENT` for a missing part."""
 
 
 class Limits:
@@ -60,7 +60,9 @@ class Limits:
         self._levels: Counter[tuple[bool, bool]] = Counter()
         """The number of limits by user, by client id, and by both."""
         self._others_by_user, self._others_by_client_id = False, True
-        """Clients without a limit are tracked at the same granularity as clients with one."""
+        """Whether clients without a limit are tracked by user, and by client id. This follows the limits that are set,
+        if they are all of one kind.
+        """
 
     def change(self, entity: QuotaEntity, quotas: Mapping[str, float]) -> None:
         """Applies an entity's current quotas."""
@@ -114,16 +116,16 @@ class Quota:
     """One type of quota, with the usage of all clients."""
 
     def __init__(self, key: str, clock: Clock, windows: Windows, *, throttle_max_ms: float = math.inf) -> None:
-        """`key` is the quota's name in the metadata."""
+        """Creates a quota without limits. `key` is its name in the metadata, such as `producer_byte_rate`."""
         self._clock = clock
         self._windows = windows
         self._throttle_max_ms = throttle_max_ms
         self._limits = Limits(key)
         self._usages: dict[QuotaKey, Usage] = {}
-        """In LRU order."""
+        """The usage of each client, least recently used first."""
         self._find_limit = lru_cache(RESOLVED_MAX)(self._limits.of)
         self._shortest_period_s = (windows.samples - 1) * windows.length_ms / 1000
-        """A rate is the usage over at least this time."""
+        """The shortest period over which a rate is computed."""
         self.is_active = False
         """Whether any limit is set."""
 

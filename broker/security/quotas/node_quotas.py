@@ -30,7 +30,7 @@ class NodeQuotas:
         self.request = Quota("request_percentage", clock, windows, throttle_max_ms=windows.length_ms)
         self.mutations = MutationQuota("controller_mutation_rate", clock, of_controller)
         self.exempt = Rate(windows)
-        """The time of exempt requests, in percent."""
+        """The rate of request time that is exempt from the request quota, in percent."""
         self.is_active = False
         """Whether any quota is set."""
 

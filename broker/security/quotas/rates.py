@@ -27,7 +27,7 @@ class Windows(NamedTuple):
 
 
 class Rate(WindowedSum):
-    """The usage per second over the recent windows.
+    """Measures usage per second over the recent sample windows.
 
     All windows but the last count as fully elapsed, so a new client may use their allowance in one burst.
     """
@@ -101,7 +101,7 @@ class Average(WindowedSum):
         self._counts.record(1, now)
 
     def of(self, now_ms: int) -> float:
-        """Returns NaN if nothing was recorded."""
+        """Returns the average of the values recorded in the last minute; NaN if there are none."""
         self.expire(now_ms)
         self._counts.expire(now_ms)
         return self.total / self._counts.total if self._counts.total else math.nan
