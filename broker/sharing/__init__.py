@@ -1,4 +1,5 @@
-"""The partition leader's side of share groups (KIP-932): which records are delivered, and to which member.
+"""The partition leader's side of share groups (KIP-932): which records are delivered, and to which member. Read
+`runs.py` first, then `share_partition.py`.
 
 `runs.py`, `in_flight.py` and `acquisition.py` are the pure state machine of one share partition. `share_partition.py`
 does its I/O: it reads the log, writes to the share coordinator and keeps the timer. `manager.py` has the share

@@ -27,19 +27,21 @@ from broker.sharing.runs import ACQUIRED, ARCHIVING, AVAILABLE, Run, Runs
 from broker.sharing.settings import ShareSettings
 
 RUNS_MAX: Final = 10_000
-"""Bounds the memory and the stored state of a partition in which finished and postponed records do not count."""
+"""The maximum number of tracked offset ranges in a partition that postpones records. It bounds the memory and the
+stored state, since finished and postponed records do not count against the lock limit.
+"""
 _BATCH: Final = attrgetter("batch")
 _THROTTLED_COUNT_MIN: Final = 2
 
 
 class AcquireParams(NamedTuple):
-    """A member, and how its fetch wants records."""
+    """The member that sends a ShareFetch, and its options for acquiring records."""
 
     member_id: str
     batch_size: int
-    """New records come into flight in batches of about this many."""
+    """The approximate number of new records that are tracked, and later redelivered, as one batch."""
     is_strict: bool
-    """The acquire mode is record_limit."""
+    """Whether the member gets at most `max_records` records (acquire mode record_limit), instead of whole batches."""
     max_records: int = 0
 
 
@@ -57,12 +59,14 @@ class LogBatch(NamedTuple):
     position: int
     size: int
     producer_id: int
-    """-1 unless the batch has records of a transaction."""
+    """The producer id if the batch holds transactional records; otherwise -1."""
     max_timestamp: int = -1
     has_records: bool = True
-    """False for a transaction marker, and for a batch that compaction has emptied."""
+    """Whether the batch has records to deliver. False for a transaction marker, or a batch that compaction has
+    emptied.
+    """
     may_have_gaps: bool = False
-    """Whether the header fails to show a record for each offset."""
+    """Whether some offsets of the batch may have no record to deliver, according to its header."""
 
 
 def capacity_of(runs: Runs, settings: ShareSettings) -> int:
@@ -83,7 +87,9 @@ def next_offset(runs: Runs, settings: ShareSettings) -> int | None:
 
 
 def next_range(runs: Runs, max_records: int, settings: ShareSettings) -> AcquireRange:
-    """Returns the offsets that a fetch would acquire from an endless log. `next_offset` must have found one."""
+    """Returns the offset range that a fetch would acquire if the log had enough records. Call it only if `next_offset`
+    has returned an offset.
+    """
     capacity = capacity_of(runs, settings)
     count = left = min(max_records, capacity) if capacity > 0 else max_records
     first_offset = last_offset = runs.end_offset
@@ -122,8 +128,9 @@ def acquire(
     now_s: float,
     now_ms: int,
 ) -> list[Run]:
-    """Locks records of the batches for the member, and returns their runs. They begin at `requested.first_offset`.
-    `gaps` are the offsets among them that are no jobs."""
+    """Locks records of the batches for a member, from `requested.first_offset` on, and returns their runs. `gaps` holds
+    the offsets in the batches that have no record to deliver.
+    """
     if requested.last_offset >= runs.end_offset:
         _admit(runs, batches, params)
     for gap in gaps:
@@ -142,7 +149,9 @@ def acquire(
 
 
 def _postpone_young(runs: Runs, batches: Sequence[LogBatch], delay_ms: int, now_s: float, now_ms: int) -> None:
-    """A batch is as old as its newest record. It is checked again when it is due, so a change of the clock is safe."""
+    """Postpones the records of batches whose newest record is younger than `delay_ms`. Their age is checked again when
+    they are due, so a change of the clock is safe.
+    """
     for batch in batches:
         wait_ms = batch.max_timestamp + delay_ms - now_ms
         if wait_ms > 0:
@@ -151,7 +160,7 @@ def _postpone_young(runs: Runs, batches: Sequence[LogBatch], delay_ms: int, now_
 
 
 def _admit(runs: Runs, batches: Sequence[LogBatch], params: AcquireParams) -> None:
-    """Brings the new records of the batches into flight."""
+    """Adds the batches' records that were never in flight to the runs, as available."""
     if not params.is_strict and batches[-1].base_offset - runs.end_offset >= params.batch_size:
         for batch in batches:
             if batch.base_offset - runs.end_offset >= params.batch_size:
@@ -182,7 +191,9 @@ def _choose(
 
 
 def _throttled_size(free: Sequence[Run], throttled_count: int, delivery_count_limit: int) -> int:
-    """Returns how many of the free records of one batch go out together. Each further attempt halves the number."""
+    """Returns how many records of a repeatedly failed batch are delivered together. Each further attempt halves the
+    number.
+    """
     attempts = next(run.delivery_count for run in free if run.delivery_count >= throttled_count)
     most = max(1, len(free[0].batch) >> (attempts - throttled_count + 1))
     before = 0

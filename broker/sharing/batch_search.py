@@ -33,13 +33,15 @@ if TYPE_CHECKING:
     from broker.replication.remote_tier import RemoteRecords
 
 _HEADER: Final = Struct(">qi4xb4xhi8xqq6xi")
-"""Base offset, length, magic, attributes, last offset delta, max timestamp, producer id, records count."""
+"""The fields read from a batch header: base offset, length, magic, attributes, last offset delta, max timestamp,
+producer id and record count.
+"""
 _V1_TIMESTAMP: Final = Struct(">18xq")
 _OLD_CODEC: Final = Struct(">17xb")
 _CODEC_MASK: Final = 0x07
 _CHUNK_BYTES: Final = 16 * 1024
 _SMALL_BATCH_BYTES: Final = 2048
-"""After a smaller batch, one read brings many headers. After a larger one, it brings one."""
+"""The batch size below which the next read fetches many headers at once, instead of a single one."""
 
 
 class BatchQuery(NamedTuple):
@@ -55,7 +57,9 @@ class FoundBatches(NamedTuple):
     file: File | RemoteRecords | None
     batches: list[LogBatch]
     gaps: list[range]
-    """The offsets among the batches that are no jobs: compacted ones, markers, and with read_committed aborted ones."""
+    """The offsets among the batches that have no record to deliver: compacted offsets, transaction markers, and with
+    read_committed, aborted records.
+    """
 
 
 def readable_end(log: Log, is_read_committed: bool) -> int:
@@ -63,7 +67,9 @@ def readable_end(log: Log, is_read_committed: bool) -> int:
 
 
 def find_batches(log: Log, search: BatchQuery, end_offset: int, finder: GapFinder, wait: bool) -> FoundBatches:
-    """Returns batches of one segment. The first may exceed `max_bytes`. Errors are those of `Log.read`."""
+    """Finds the batches of one segment that hold the requested offsets, and their gaps. The first batch may exceed
+    `max_bytes`. Raises the same errors as `Log.read`.
+    """
     found = log.read(search.first_offset, search.max_bytes, max_offset=end_offset, wait=wait)
     if found.file is None:
         return FoundBatches(found.first_offset, None, [], [])
@@ -87,7 +93,9 @@ def find_batches(log: Log, search: BatchQuery, end_offset: int, finder: GapFinde
 
 
 def find_remote_batches(records: RemoteRecords, search: BatchQuery, end_offset: int, finder: GapFinder) -> FoundBatches:
-    """Like `find_batches`, for records that were read from remote storage up to `end_offset`. This blocks."""
+    """Finds the batches with the requested offsets, and their gaps, in records that were read from remote storage up to
+    `end_offset`. Blocks on the disk.
+    """
     try:
         batches = _read_headers(records.pread, 0, records.size, search)
         intact_count, gaps = finder.find(batches, records.pread, True)

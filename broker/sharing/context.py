@@ -32,6 +32,6 @@ class SharingContext:
     controller: ForwardingChannel
     endpoint_of: Callable[[int], Endpoint | None]
     connect: Callable[[Endpoint], Peer]
-    """These three create dead letter topics and reach their leaders."""
+    """Connects to another broker. With `controller` and `endpoint_of`, it is used only for dead letter topics."""
     refusals: RefusalTable
     counters: ShareCounters = field(default_factory=ShareCounters)

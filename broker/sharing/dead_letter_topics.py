@@ -1,4 +1,4 @@
-"""Dead letter topics: whether a group may use one, its creation, and the way to its leader.
+"""Checks whether a group may use a dead letter topic, creates the topic, and sends batches to its leader.
 
 `config/dead_letters.py` has the rules. Counterpart: ShareGroupDLQStateManager, ShareGroupDLQMetadataCacheHelper.
 """
@@ -25,11 +25,11 @@ _CREATED: Final = frozenset({ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS})
 
 
 class UnusableTopicError(Exception):
-    """The topic does not take the records, and another attempt would not help."""
+    """The dead letter topic cannot take the records, and a retry would not help."""
 
 
 class RefusedBatchError(UnusableTopicError):
-    """The topic refuses a batch for its content, and may take other records."""
+    """The dead letter topic rejects a batch because of its content, but may accept other records."""
 
 
 class Destination(NamedTuple):
@@ -41,7 +41,9 @@ class Destination(NamedTuple):
 
 
 class DeadLetterTopics:
-    """Its calls raise UnusableTopicError, or else ApiError, OSError or StorageError if a later attempt may succeed."""
+    """Creates and writes to dead letter topics. Its methods raise UnusableTopicError for a permanent failure, and
+    ApiError, OSError or StorageError if a retry may succeed.
+    """
 
     def __init__(self, context: SharingContext) -> None:
         self._context = context

@@ -56,7 +56,9 @@ class _Job(NamedTuple):
 
 
 class DeadLetterWriter:
-    """Has one task for each share partition with work. The limit on locks bounds that work."""
+    """Writes dead letters, with one task for each share partition that has some pending. The limit on record locks
+    bounds their number.
+    """
 
     def __init__(self, context: SharingContext) -> None:
         self._context = context
@@ -122,7 +124,7 @@ class DeadLetterWriter:
             )
 
     async def _write_some(self, source: SharePartition, letters: list[DeadLetter]) -> int:
-        """Writes one batch, and returns how many of the letters it has."""
+        """Writes as many of the dead letters as fit into one batch, and returns their number."""
         settings, counters = source.group.settings, self._context.counters
         destination = await self._topics.destination(settings.dead_letter_topic, source.key.partition)
         originals: Sequence[Record | str | None] = [None] * len(letters)
@@ -138,8 +140,11 @@ class DeadLetterWriter:
 
 
 async def _find_gaps(source: SharePartition, offsets: Sequence[int]) -> set[int]:
-    """Returns those of the sorted offsets that are no records. Compaction may have come after their delivery, and
-    Kafka and older releases have delivered gaps too. Where the log cannot be read, each offset counts as a job."""
+    """Returns which of the sorted offsets have no record, and so need no dead letter.
+
+    Compaction may have removed a record after its delivery, and Kafka and older releases also deliver gaps. Where the
+    log cannot be read, each offset counts as a record.
+    """
     log, is_read_committed = source.replica.log, source.group.settings.is_read_committed
     gaps: set[int] = set()
     index = bisect_left(offsets, log.local_start_offset)
@@ -176,9 +181,11 @@ def _build_batch(
     destination: Destination,
     now_ms: int,
 ) -> tuple[RecordsBuilder, int]:
-    """Packs as many letters as the topic takes in one batch. Returns it, and how many of them lack their values.
+    """Packs as many dead letters as fit into one batch. Returns its builder, and the number of letters that lack their
+    value.
 
-    Each letter comes with the record to copy, the reason why that is missing, or None if the group copies nothing."""
+    Each letter comes with the record to copy, the reason why that is missing, or None if the group copies nothing.
+    """
     builder, missing_count, size_max = RecordsBuilder(), 0, destination.max_message_bytes
     for letter, original in letters:
         headers = headers_of(source.key.group_id, *source.replica.topic_partition, letter)

@@ -1,4 +1,6 @@
-"""Remembers the jobs that a queue gives up. Rejections and dead letters are normal while other jobs succeed."""
+"""Reports the records that a share group rejects or gives up on. Such failures count as a problem only while no other
+record succeeds, or if records are dropped.
+"""
 
 from __future__ import annotations
 
@@ -11,9 +13,9 @@ from protocol.extensions.refusals import RefusalKey, RefusalKind
 class FailedJobs(NamedTuple):
     size: int
     are_dropped: bool
-    """Whether they have reached the delivery limit, and there is no dead letter topic."""
+    """Whether the records are dropped: they have reached the delivery limit, and there is no dead letter topic."""
     follow_success: bool
-    """Whether a job of the partition was accepted since the last failure."""
+    """Whether a record of the partition was accepted since the previous failure."""
 
 
 def remember_failed_jobs(table: RefusalTable, group: str, topic: str, jobs: FailedJobs) -> None:

@@ -34,13 +34,15 @@ class AcknowledgementBatch(Protocol):
     first_offset: int
     last_offset: int
     acknowledge_types: list[int]
-    """One type for all offsets, or one for each."""
+    """The acknowledgement types: either one for all offsets of the batch, or one per offset."""
 
 
 class StateChange(NamedTuple):
     runs: list[Run]
     can_roll_back: bool
-    """False if the change holds even though its write fails, as the end of a lock does."""
+    """Whether a failed write to the share coordinator undoes the change. An expired lock, for example, stays
+    expired.
+    """
 
     def state_batches(self) -> list[StateBatch]:
         batches: list[StateBatch] = []
@@ -62,7 +64,9 @@ class InFlightRecords:
         counters: ShareCounters,
         on_failed: Callable[[FailedJobs], None],
     ) -> None:
-        """`stored` is sorted. Records between its batches were delivered by an earlier leader, and never came back."""
+        """Restores the in-flight records from the share coordinator's state batches, which must be sorted. Offsets
+        between the batches were never acknowledged or released, and become available again.
+        """
         self._counters = counters
         self._on_failed = on_failed
         self._has_accepted = False
@@ -104,17 +108,17 @@ class InFlightRecords:
         return StateChange(changed, can_roll_back=True)
 
     def release(self, member_id: str, settings: ShareSettings) -> StateChange:
-        """Takes back all records of a member whose session has ended."""
+        """Releases all records that a member holds, because its session has ended."""
         return self._release_runs([run for run in self._acquired() if run.member_id == member_id], settings)
 
     def expire(self, settings: ShareSettings, now_s: float) -> StateChange:
-        """Takes back the records whose locks have ended."""
+        """Releases the records whose locks have expired."""
         expired = [run for run in self._acquired() if run.lock_end_s <= now_s]
         self._counters.lock_timeouts += sum(run.size for run in expired)
         return self._release_runs(expired, settings)
 
     def archive(self, archiving: Sequence[Run]) -> StateChange:
-        """Finishes records that were on their way to the dead letter topic."""
+        """Moves records from ARCHIVING to ARCHIVED, once their dead letters have been handled."""
         return StateChange([self._begin(run, ARCHIVED) for run in archiving], can_roll_back=False)
 
     def commit(self, change: StateChange) -> None:
@@ -125,7 +129,7 @@ class InFlightRecords:
     def back_off(
         self, failed: Iterable[Run], settings: ShareSettings, now_s: float, random: Callable[[], float]
     ) -> None:
-        """Postpones the runs that have become free after a delivery."""
+        """Postpones the redelivery of the failed runs that are available again, by the group's backoff."""
         jitter = random()  # One value for all, so that the records of a batch stay together.
         for run in failed:
             if run.is_free and run.delivery_count and run.last_offset >= self.runs.start_offset:
@@ -137,7 +141,9 @@ class InFlightRecords:
                 self.runs.merge_finished(run)
 
     def reschedule(self, settings: ShareSettings, now_s: float) -> None:
-        """Shortens the waits to new settings. The next fetch checks the age of the records again."""
+        """Applies changed settings to the postponed records. Backoffs are shortened to the new limits, and delayed
+        records are freed, so that the next fetch checks their age again.
+        """
         runs = self.runs
         backoffs = [(run, run.due_s or 0.0) for run in runs.postponed if run.delivery_count and settings.backoff_ms]
         runs.resume(math.inf)
@@ -145,7 +151,9 @@ class InFlightRecords:
             runs.postpone(run, min(due_s, now_s + settings.backoff_s(run.delivery_count, 1.0)))
 
     def roll_back(self, change: StateChange) -> None:
-        """Gives the records back to their member, with the locks that they had."""
+        """Undoes a change whose write has failed: the records are acquired again by their member, with their old
+        locks.
+        """
         assert change.can_roll_back
         for run in change.runs:
             run.is_changing = run.is_rejected = False
@@ -197,7 +205,7 @@ class InFlightRecords:
 
 
 def largest_timeout(expired: Iterable[Run], now_ms: int) -> LockTimeout:
-    """Returns the fetch that has the most records among the expired runs."""
+    """Describes the lock timeout of the one fetch that had acquired the most of the expired records."""
     counts: Counter[tuple[str, int, int]] = Counter()
     for run in expired:
         counts[run.member_id, run.acquired_ms, run.max_records] += run.size
@@ -211,7 +219,7 @@ def _not_held_message(run: Run, first_offset: int) -> str:
 
 
 def _ranges(batch: AcknowledgementBatch, start_offset: int) -> Iterator[_Range]:
-    """Yields each stretch of one type, from the start offset on."""
+    """Yields (first offset, last offset, type) for each range with one acknowledgement type, from `start_offset` on."""
     kinds, offset = batch.acknowledge_types, max(batch.first_offset, start_offset)
     if offset > batch.last_offset:
         return

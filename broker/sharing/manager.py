@@ -51,7 +51,7 @@ class Acknowledgements(Deferred[PartitionErrors]):
             self._on_written(partition_id, error.with_traceback(None))
 
     def seal(self) -> None:
-        """Says that all partitions are added."""
+        """Marks that all partitions have been added, so that the result is set once their writes are done."""
         self._count_down()
 
     def _on_written(self, partition_id: PartitionId, error: ApiError | None) -> None:
@@ -87,7 +87,9 @@ class SharePartitionManager:
     # Sessions.
 
     def open_session(self, group_id: str, member_id: str, connection: SessionConnection) -> ShareSession | None:
-        """Returns None if the broker has as many sessions as it may."""
+        """Opens a share session for a member, replacing its earlier one. Returns None if the broker is at its session
+        limit.
+        """
         if not connection.is_open:
             raise ApiError(ErrorCode.SHARE_SESSION_NOT_FOUND)  # Nothing would ever end the session.
         earlier = self.sessions.find(group_id, member_id)
@@ -105,7 +107,7 @@ class SharePartitionManager:
         return session
 
     def close_session(self, session: ShareSession) -> None:
-        """Ends a session, and takes back the records of its member."""
+        """Ends a share session, and releases the records that its member holds."""
         if not self.sessions.remove(session):
             return
         group = session.group
@@ -131,7 +133,9 @@ class SharePartitionManager:
         limits: FetchLimits,
         is_refused: Callable[[str], bool] | None,
     ) -> ShareFetch:
-        """Starts a fetch of the session's partitions. `is_refused` names the topics that the member may not read."""
+        """Starts a fetch of the session's partitions. `is_refused` tells whether the member is denied access to a
+        topic.
+        """
         session.end_fetch()
         group, wants_records = session.group, limits.max_records > 0 and limits.max_bytes > 0
         partitions: list[SharePartition] = []
@@ -180,7 +184,9 @@ class SharePartitionManager:
                     group.find(partition_id)
 
     def shutdown(self) -> None:
-        """Ends the fetches that wait. Locks are not given back, since the next leader does not know them anyway."""
+        """Closes all share partitions, which ends their waiting fetches. Locks are not released, since the next leader
+        does not know them anyway.
+        """
         self._is_shut_down = True
         self._close_all()
         if "dead_letters" in vars(self):

@@ -24,7 +24,7 @@ GONE: Final = "The record is no longer in the log."
 UNREADABLE: Final = "The record's batch cannot be decoded."
 READ_BYTES: Final = 1 << 20
 CACHE_BYTES: Final = 32 << 20
-"""The newest batch stays even if it is larger."""
+"""The size limit of the cache of decoded batches. The newest batch stays even if it is larger."""
 CACHE_BATCHES: Final = 64
 CACHE_IDLE_S: Final = 60.0
 _RECORD_OVERHEAD_BYTES: Final = 250
@@ -35,17 +35,19 @@ class _DecodedBatch(NamedTuple):
     records: dict[int, Record]
     size: int = 0
     problem: str = GONE
-    """Why the other offsets have no record."""
+    """The reason to report for an offset of this batch that has no entry in `records`."""
 
 
 class OriginalRecords:
     def __init__(self) -> None:
         self._cache: list[tuple[tuple[Uuid, int, int], _DecodedBatch]] = []
-        """By topic id, partition and leader epoch. The most recently used batch is the last."""
+        """The decoded batches, each with its topic id, partition and leader epoch. The most recently used is last."""
         self._timer: asyncio.TimerHandle | None = None
 
     async def read(self, source: SharePartition, offsets: Sequence[int]) -> list[Record | str]:
-        """Returns the records at the first offsets, up to about READ_BYTES. A text says why one is missing."""
+        """Returns the records at the offsets, stopping after about READ_BYTES. A missing record is replaced by a string
+        that gives the reason.
+        """
         found: list[Record | str] = []
         batch, size = _DecodedBatch(range(0), {}), 0
         for offset in offsets:
@@ -83,7 +85,9 @@ class OriginalRecords:
 
 
 async def _read_batch(source: SharePartition, offset: int) -> _DecodedBatch:
-    """Raises ApiError while remote storage is unavailable, so that the dead letter waits for its record."""
+    """Reads and decodes the batch that contains an offset. Raises ApiError while remote storage is unavailable, so that
+    the dead letter waits for its record.
+    """
     log, limit = source.replica.log, source.replica.settings.rules.max_decompressed_bytes
     read: Callable[[], Buffer] = partial(_read_local, log, offset)
     reader = source.remote_reader

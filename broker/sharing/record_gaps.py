@@ -1,4 +1,4 @@
-"""Finds the offsets among a log's batches that are no records, and so no jobs.
+"""Finds the offsets among a log's batches that have no record to deliver to a share group.
 
 Compaction leaves gaps between batches and within them, and a transaction marker takes an offset. A batch's header shows
 that records are missing, but not which, so such a batch is decoded. An offset is given up only on the evidence of a
@@ -16,12 +16,14 @@ from protocol.records.batch import iter_batches
 from protocol.wire import Buffer
 
 Read: TypeAlias = Callable[[int, int], Buffer | None]
-"""Takes a size and a position. It returns None if it would have to wait for the disk."""
+"""A function that reads `size` bytes at a `position`. It returns None if it would have to wait for the disk."""
 
 
 class GapFinder:
-    """It remembers the batches of its last search, because a strict limit takes many fetches through one batch. Only
-    one thread at a time may use it."""
+    """Finds the offsets in batches that have no record. Only one thread at a time may use it.
+
+    It caches the results of its last search, because a strict record limit needs many fetches to get through one batch.
+    """
 
     def __init__(self, max_decompressed_bytes: int) -> None:
         self._max_decompressed_bytes = max_decompressed_bytes
@@ -50,7 +52,7 @@ class GapFinder:
         return intact_count, gaps
 
     def _find_within(self, batch: LogBatch, read: Read, wait: bool) -> list[range] | None:
-        """Returns None if the batch is damaged."""
+        """Returns the offset ranges within a batch that have no record; None if the batch is damaged."""
         data = read(batch.size, batch.position) if wait or not batch.has_records else None
         if data is None or (len(data) < batch.size and not wait):
             raise BlockingIOError

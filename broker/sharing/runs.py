@@ -21,13 +21,13 @@ import msgspec
 
 
 class RecordState(IntEnum):
-    """The numbers are those of `__share_group_state`."""
+    """The delivery state of a record in a share group, with the numbers stored in `__share_group_state`."""
 
     AVAILABLE = 0
     ACQUIRED = 1
     ACKNOWLEDGED = 2
     ARCHIVING = 3
-    """On its way to the dead letter topic."""
+    """The record is being written to the dead letter topic."""
     ARCHIVED = 4
 
 
@@ -48,19 +48,21 @@ class Run(msgspec.Struct, gc=False, eq=False):
     state: RecordState
     delivery_count: int
     batch: range
-    """The offsets that came into flight together with these. They are delivered again together, too."""
+    """The offsets that first came into flight together with this run. They are redelivered together, too."""
     member_id: str = ""
     acquired_ms: int = 0
     lock_end_s: float = 0.0
     max_records: int = 0
-    """These four describe the last delivery. `max_records` is the limit that the member has asked for."""
+    """The record limit of the fetch that last acquired this run. The three fields above describe the same delivery."""
     due_s: float | None = None
-    """The end of its wait, while it is postponed."""
+    """When the postponed run becomes available; None if it is not postponed."""
     is_rejected: bool = False
     is_empty: bool = False
-    """It has no records, and was archived without a delivery. A member may still acknowledge it, as a gap."""
+    """Whether the offsets have no records, and were archived without a delivery. A member may still acknowledge them,
+    as a gap.
+    """
     is_changing: bool = False
-    """The state is on its way to the share coordinator. Until it is there, the run is neither cut nor changed."""
+    """Whether the run's state is being written to the share coordinator. Meanwhile the run is not split or changed."""
 
     @property
     def size(self) -> int:
@@ -68,7 +70,7 @@ class Run(msgspec.Struct, gc=False, eq=False):
 
     @property
     def is_free(self) -> bool:
-        """Whether a member can acquire it."""
+        """Whether the run is available, and its state is not being written."""
         return self.state is AVAILABLE and not self.is_changing
 
 
@@ -89,14 +91,14 @@ class Runs:
         self.end_offset = start_offset
         self.items: list[Run] = []
         self.available: list[Run] = []
-        """The items in the state AVAILABLE that are not postponed, in order."""
+        """The runs in the state AVAILABLE that are not postponed, in offset order."""
         self.postponed: list[Run] = []
-        """The other available items, in the order of `due_s`."""
+        """The runs in the state AVAILABLE that are postponed, ordered by `due_s`."""
         self.postponed_count = 0
         self.counts = [0] * len(RecordState)
         """How many records are in each state."""
         self.empty_count = 0
-        """How many of the archived offsets are no records."""
+        """The number of archived offsets that have no record."""
 
     def extend(self, end_offset: int, state: RecordState, delivery_count: int = 0) -> None:
         """Adds one run up to `end_offset`, unless the runs reach that far."""
@@ -121,7 +123,7 @@ class Runs:
         return [run for run in _between(self.available, first_offset, last_offset) if run.is_free]
 
     def part(self, run: Run, first_offset: int, last_offset: int) -> Run:
-        """Cuts off the offsets of the run that lie outside these, and returns the run of the others."""
+        """Splits a run at the given offsets, and returns the part from `first_offset` to `last_offset`."""
         if first_offset > run.first_offset:
             run = self._cut(run, first_offset)
         if last_offset < run.last_offset:
@@ -149,7 +151,9 @@ class Runs:
         run.state = state
 
     def archive_empty(self, run: Run) -> None:
-        """Finishes a free run that has no records. No limit counts these, so neighbours are joined."""
+        """Archives an available run that has no records. It is merged with its neighbours, because no limit bounds the
+        number of such runs.
+        """
         self.set_state(run, ARCHIVED)
         run.is_empty, run.delivery_count = True, 0
         self.empty_count += run.size
@@ -173,7 +177,9 @@ class Runs:
         return due
 
     def merge_finished(self, run: Run) -> None:
-        """Joins a finished run with equal neighbours. Any number of records can finish behind a postponed one."""
+        """Merges a finished run with neighbours in the same state. This saves memory, because any number of records can
+        finish behind a postponed one.
+        """
         items, index = self.items, bisect_left(self.items, run.first_offset, key=_FIRST)
         if index == len(items) or items[index] is not run:
             return  # The start offset has passed it, or a neighbour has absorbed it.
@@ -185,7 +191,9 @@ class Runs:
                     left.last_offset = items.pop(at + 1).last_offset
 
     def drop_finished(self) -> None:
-        """Moves the start past the records that are finished for good."""
+        """Advances the start offset past the leading runs that are acknowledged or archived, and no longer being
+        written.
+        """
         offset = self.start_offset
         for run in self.items:
             if run.is_changing or not (run.state is ACKNOWLEDGED or run.state is ARCHIVED):

@@ -33,11 +33,13 @@ class SessionPartition:
 
     def __init__(self) -> None:
         self.topic: str | None = None
-        """The name, once this broker has heard of the topic. It stays when the topic is deleted."""
+        """The topic's name; None until this broker knows the topic. It is kept after the topic is deleted."""
         self.is_new = True
-        """The session has not fetched records of this partition yet."""
+        """Whether the session has yet to fetch records from this partition."""
         self.must_report = True
-        """The next response names the partition even without records, because it is new or had an error."""
+        """Whether the next response must include the partition even without records, because it is new or had an
+        error.
+        """
 
 
 class ShareSession:
@@ -50,7 +52,7 @@ class ShareSession:
         self.epoch = 1
         self.partitions: dict[PartitionId, SessionPartition] = {}
         self.fetch: ShareFetch | None = None
-        """The fetch that waits."""
+        """The session's ShareFetch that is waiting for records, if any."""
 
     def update(self, added: Iterable[PartitionId], forgotten: Iterable[PartitionId]) -> None:
         partitions = self.partitions
@@ -99,7 +101,9 @@ class ShareSessions:
         session.group.sessions_count += 1
 
     def resume(self, group_id: str, member_id: str, epoch: int) -> ShareSession:
-        """Returns the session of a request that is not its first."""
+        """Returns a member's existing session, and advances its epoch. Raises ApiError if there is no session or the
+        epoch is wrong.
+        """
         session = self._sessions.get((group_id, member_id))
         if session is None:
             raise ApiError(ErrorCode.SHARE_SESSION_NOT_FOUND)
@@ -110,7 +114,7 @@ class ShareSessions:
         return session
 
     def remove(self, session: ShareSession) -> bool:
-        """Returns False if the session has ended before."""
+        """Removes a session and aborts its waiting fetch. Returns False if it had already been removed."""
         key = session.group.group_id, session.member_id
         if self._sessions.get(key) is not session:
             return False

@@ -23,10 +23,12 @@ class ShareSettings(NamedTuple):
     is_read_committed: bool = False
     auto_offset_reset: str = "latest"
     dead_letter_topic: str = ""
-    """Empty if the group has none."""
+    """The name of the group's dead letter topic; empty if it has none."""
     copies_records: bool = False
     is_strict: bool | None = None
-    """Whether members get at most `max_records`. With None, that begins when a lock expires on more."""
+    """Whether members get at most `max_records` records per fetch. With None, a partition becomes strict once a lock
+    expires on more records than the member asked for.
+    """
     backoff_ms: int = 0
     backoff_max_ms: int = 300_000
     delay_ms: int = 0

@@ -30,11 +30,15 @@ class FetchLimits(NamedTuple):
     min_bytes: int
     max_wait_ms: int
     is_one_partition: bool = False
-    """A fetch that loads partitions ends with the first one that has records, as in Kafka."""
+    """Whether the fetch ends with the first partition that has records. As in Kafka, this is set for a fetch that loads
+    share partitions.
+    """
 
 
 class ShareFetch(Deferred[None]):
-    """Once it is done, `responses` has the partitions with records or errors."""
+    """A ShareFetch request that may wait for records. Once it is done, `responses` has the partitions with records or
+    errors.
+    """
 
     __slots__ = ("_limits", "_params", "_timer", "partitions", "responses", "size")
 
@@ -76,7 +80,9 @@ class ShareFetch(Deferred[None]):
             self.give(None)
 
     def abort(self) -> None:
-        """Acquires nothing from now on. The response leaves after the request that the caller is working on."""
+        """Stops the fetch from acquiring records, and completes it in the next loop iteration, after the caller's
+        current request.
+        """
         self._stop_waiting()
         asyncio.get_running_loop().call_soon(self.give, None)
 
@@ -92,7 +98,9 @@ class ShareFetch(Deferred[None]):
                 partition.waiters.pop(self, None)
 
     def _attempt(self, *, is_last: bool) -> bool:
-        """Returns whether the fetch is complete."""
+        """Tries to acquire records, and returns whether the fetch is complete. `is_last` means that its wait is
+        over.
+        """
         settings = self.partitions[0].group.settings
         usable = [each for each in self.partitions if each.failure is None]
         if is_last or self._has_min_bytes(usable, settings):
@@ -145,7 +153,9 @@ def _id_of(partition: SharePartition) -> PartitionId:
 
 
 def _acquired_records(runs: Sequence[Run]) -> list[ShareFetchResponse.AcquiredRecords]:
-    """Neighbours of one batch with one delivery count are reported as one range."""
+    """Converts runs into the acquired ranges of a response, merging adjacent runs of one batch with the same delivery
+    count.
+    """
     ranges: list[ShareFetchResponse.AcquiredRecords] = []
     for run in runs:
         is_neighbour = ranges and run.first_offset > run.batch.start and ranges[-1].last_offset + 1 == run.first_offset

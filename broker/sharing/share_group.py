@@ -41,7 +41,7 @@ class ShareGroup:
         return self._settings
 
     def find(self, partition_id: PartitionId) -> SharePartition | None:
-        """Returns a loaded share partition. It closes one whose leadership has ended."""
+        """Returns a loaded share partition, or None. If its leadership has ended, it is closed and None is returned."""
         partition = self.partitions.get(partition_id)
         if partition is None or partition.confirm_leadership():
             return partition

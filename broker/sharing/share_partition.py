@@ -1,4 +1,4 @@
-"""One partition as one share group reads it: the I/O around the records in flight.
+"""A share partition: one partition as one share group consumes it. This module does the I/O for its records in flight.
 
 It loads their state from the share coordinator, finds records in the log, writes changes back, and keeps one timer for
 all locks and postponed records. Waiting fetches are served in the order of their arrival, and only while there are
@@ -52,17 +52,25 @@ from storage.readable_log import RemoteOffsetError
 logger = logging.getLogger(__name__)
 
 REMOTE_READ_BYTES: Final = 1 << 20
-"""A member takes a few hundred records, but its request usually allows 50 MB."""
+"""The most bytes that a share fetch reads from remote storage. A member takes a few hundred records, but its request
+usually allows 50 MB.
+"""
 SEARCHES_AT_ONCE: Final = 4
-"""How often one loop iteration looks further, after finding only gaps, aborted records and delayed ones."""
+"""How many searches in a row may find only gaps, aborted or delayed records before the fetch yields to the event
+loop.
+"""
 VERIFY_INTERVAL_S: Final = 5.0
-"""A share partition that members fetch from without writing checks this often whether its state was replaced."""
+"""How often a share partition that is fetched from, but writes nothing, checks whether its stored state was
+replaced.
+"""
 IDLE_START_STORE_S: Final = 10.0
-"""A new group that has seen no record for this long stores its start offset nevertheless. Kafka shows no offset until
-the first record, and skips all records that arrive between a change of leader and the group's next fetch."""
+"""How long a new group waits for a first record before it stores its start offset anyway. A new group that has seen no
+record for this long stores its start offset nevertheless. Kafka shows no offset until the first record, and skips all
+records that arrive between a change of leader and the group's next fetch.
+"""
 START_STORE_RETRY_S: Final = 1.0
 _TICK_S: Final = 0.001
-"""A timer may come that much early, and would then find no lock that has ended."""
+"""The margin added to a timer, which could otherwise fire this much early and find no expired lock."""
 _LAST: Final = attrgetter("last_offset")
 _MEMBER_ERRORS: Final = {
     ErrorCode.NOT_COORDINATOR: ErrorCode.COORDINATOR_NOT_AVAILABLE,
@@ -73,7 +81,7 @@ _MEMBER_ERRORS: Final = {
     ErrorCode.FENCED_LEADER_EPOCH: ErrorCode.NOT_LEADER_OR_FOLLOWER,
     ErrorCode.FENCED_STATE_EPOCH: ErrorCode.NOT_LEADER_OR_FOLLOWER,
 }
-"""The errors of the share coordinator, in the terms of members."""
+"""Maps the share coordinator's error codes to those that members get."""
 _FENCING: Final = frozenset(
     {ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION}
 )
@@ -83,7 +91,7 @@ WriteDeadLetters = Callable[["SharePartition", Sequence[Run], Callable[[], None]
 
 
 class PartitionOwner(Protocol):
-    """The group that has a share partition."""
+    """The interface of the share group that owns a share partition."""
 
     context: SharingContext
     write_dead_letters: WriteDeadLetters
@@ -103,7 +111,7 @@ class Waiter(Protocol):
 class Delivery(NamedTuple):
     runs: list[Run]
     records: Any
-    """Bytes, or ranges of a file."""
+    """The batches for the response, as bytes or as ranges of a file."""
     size: int
 
 
@@ -114,7 +122,7 @@ class SharePartition:
         self.replica = replica
         self.waiters: dict[Waiter, None] = {}
         self.failure: ApiError | None = None
-        """The reason why it is closed."""
+        """The error with which the share partition was closed; None while it is open."""
         self._is_start_stored = False
         self._has_tried_at_end = False
         self._start_timer: asyncio.TimerHandle | None = None
@@ -128,20 +136,20 @@ class SharePartition:
         self._is_verifying = self._is_paused = False
         self._records: InFlightRecords | None = None
         self._settings = group.settings
-        """The settings by which records were postponed."""
+        """The group's settings from which the current backoffs and delays were computed."""
         self._last_timeout: LockTimeout | None = None
         self._has_turned_strict = False
         self._jobs = 0
-        """How many calls are under way, to the share coordinator or to the dead letter topic."""
+        """The number of calls in progress to the share coordinator or the dead letter topic."""
         self._timer: asyncio.TimerHandle | None = None
         self._timer_due_s = 0.0
         self._lock_due_s = math.inf
-        """No lock ends before this time."""
+        """A lower bound for when the next record lock expires."""
         self._is_wake_scheduled = False
         self._is_reading_disk = False
         self._gap_finder = GapFinder(replica.settings.rules.max_decompressed_bytes)
         self.dead_letter_gap_finder = GapFinder(replica.settings.rules.max_decompressed_bytes)
-        """Dead letters search the log at the same time as fetches do."""
+        """A separate gap finder for dead letters, which search the log concurrently with fetches."""
         self._remote_read: asyncio.Task[Any] | None = None
         self._from_disk: tuple[BatchQuery, asyncio.Future[FoundBatches]] | None = None
 
@@ -237,12 +245,14 @@ class SharePartition:
 
     @property
     def is_busy(self) -> bool:
-        """Whether closing it would lose the result of a call, or cut a backoff short."""
+        """Whether closing the share partition would lose the result of a pending call, or cut a backoff short."""
         postponed = () if self._records is None else self._records.runs.postponed
         return self._jobs > 0 or any(run.delivery_count for run in postponed)
 
     def confirm_leadership(self) -> bool:
-        """Whether this broker has led the partition without a break. Two epochs at once may hide another leader."""
+        """Whether this broker has led the partition continuously since it loaded it. A jump of two leader epochs counts
+        as a break, because another broker may have led in between.
+        """
         state = self.replica.state
         if state.is_leader and state.leader_epoch == self._seen_epoch + 1:
             self._seen_epoch += 1
@@ -296,8 +306,11 @@ class SharePartition:
         self.wake()
 
     def store_start_at_end(self) -> bool:
-        """Returns whether a write has begun. Without it, `latest` would skip the records that come while the workers
-        of a group without a delivery are away."""
+        """Stores the start offset before an idle share partition closes, if none is stored yet. Returns whether a write
+        has begun.
+
+        Otherwise `latest` would skip the records that arrive while a group that has had no delivery is away.
+        """
         if self._is_start_stored or self._has_tried_at_end or self._records is None or self.failure is not None:
             return False
         self._has_tried_at_end = True
@@ -309,7 +322,9 @@ class SharePartition:
         self._write(StateChange([], can_roll_back=False))
 
     def _ensure_start_stored(self) -> None:
-        """Without a stored start offset the next leader chooses one again, and `latest` skips the records so far."""
+        """Stores the start offset if none is stored yet. Otherwise the next leader would choose one again, and `latest`
+        would skip the records so far.
+        """
         if not self._is_start_stored and self._records is not None and self.failure is None:
             self._store_start()
 
@@ -351,7 +366,9 @@ class SharePartition:
         return self._has_turned_strict if settings.is_strict is None else settings.is_strict
 
     def available_bytes(self, max_bytes: int, settings: ShareSettings) -> int:
-        """Returns the available bytes, or `max_bytes` if only an attempt to acquire can tell."""
+        """Returns about how many bytes a fetch could get now, for its `min_bytes`. Returns `max_bytes` if only an
+        attempt to acquire can tell.
+        """
         offset, replica_log = self.next_offset(settings), self.replica.log
         if offset is None:
             return 0
@@ -412,7 +429,9 @@ class SharePartition:
         return None
 
     def _find(self, search: BatchQuery) -> FoundBatches | None:
-        """Returns None if the disk has to be waited for. The fetches that wait then look again afterwards."""
+        """Finds the batches for a fetch. If that needs the disk or remote storage, starts the read and returns None;
+        the waiting fetches are woken when it is done.
+        """
         replica_log = self.replica.log
         end_offset = readable_end(replica_log, search.is_read_committed)
         from_disk, self._from_disk = self._from_disk, None
@@ -489,7 +508,7 @@ class SharePartition:
             raise self._handle_read_error(error) from None
 
     def wake(self) -> None:
-        """Has the fetches that wait look again, after the present callback of the loop."""
+        """Makes the waiting fetches try again in the next loop iteration."""
         if self.waiters and not self._is_wake_scheduled:
             self._is_wake_scheduled = True
             self._loop.call_soon(self._serve_waiters)
@@ -505,7 +524,9 @@ class SharePartition:
     # Acknowledging.
 
     def acknowledge(self, member_id: str, batches: Sequence[AcknowledgementBatch], on_written: OnWritten) -> None:
-        """Raises ApiError, or calls `on_written` now or later."""
+        """Applies a member's acknowledgements, and calls `on_written` once they are stored or have failed. Raises
+        ApiError instead if they are invalid.
+        """
         if self._records is None:
             raise ApiError(ErrorCode.INVALID_RECORD_STATE, "This leader has delivered no records yet.")
         settings, now_s = self.group.settings, self._context.clock.monotonic()
@@ -636,7 +657,7 @@ class SharePartition:
 
 
 def _run_views(runs: Runs, now_s: float) -> list[RunView]:
-    """Neighbours that look the same become one."""
+    """Describes the runs for `barnabas explain group`, merging neighbours that would look the same."""
     views: list[RunView] = []
     for run in runs.items:
         view = RunView(run.first_offset, run.last_offset, run.state.name.lower(), run.delivery_count)
@@ -658,7 +679,9 @@ def _error_for_member(result: StateResult) -> ApiError:
 
 
 def _when_done(future: asyncio.Future[StateResult], then: Callable[[StateResult], None]) -> None:
-    """A coordinator on this node often responds at once, and the request then needs no further loop iteration."""
+    """Calls `then` with the future's result, at once if it is done. A local coordinator often responds immediately, and
+    this saves a loop iteration.
+    """
     if future.done():
         then(future.result())
     else:

@@ -1,4 +1,4 @@
-"""Share groups as the rest of the node sees them. A node that serves no queue imports no more of this folder."""
+"""The interface of share groups to the rest of the node. The other modules of the package are imported on first use."""
 
 from __future__ import annotations
 
@@ -42,12 +42,16 @@ class SharingService:
         return 0 if self._manager is None else len(self._manager.partitions())
 
     def views(self, group_id: str | None = None) -> Iterator[PartitionView]:
-        """Yields the share partitions that are loaded here: those of one group, or all. The caller may pause."""
+        """Yields a view of each loaded share partition, of one group or of all. The caller may yield to the event loop
+        in between.
+        """
         partitions = [] if self._manager is None else self._manager.partitions(group_id)
         return (view for each in partitions if (view := each.view()) is not None)
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
-        """As a publisher it comes after the replicas have their new roles."""
+        """Closes the share partitions that this broker no longer leads. This publisher must run after the replicas have
+        their new roles.
+        """
         if self._manager is not None:
             self._manager.on_metadata(delta)
 

@@ -35,9 +35,11 @@ logger = logging.getLogger(__name__)
 def recover_state(
     group_id: str, log: Log, leader_epoch: int, losses: Sequence[Loss]
 ) -> Generator[Call, StateResult, StateResult]:
-    """Yields the calls to the share coordinator, and takes their results. Returns the state, or the first error.
+    """Reads and, if necessary, repairs a share partition's stored state. Returns that state, or the first error.
 
-    The `leader_epoch` of the returned state is the one that it had before."""
+    This generator yields calls to the share coordinator, and is sent their results. The returned state has the
+    `leader_epoch` that was stored before.
+    """
     summary = yield ReadSummary()
     if summary.error:
         return summary
@@ -70,7 +72,9 @@ def find_truncation(
     log_end_offset: int,
     losses: Sequence[Loss],
 ) -> int | None:
-    """Returns the offset from which the state describes other records than the log has, or None."""
+    """Returns the offset from which the stored share state refers to records that the log has lost; None if it has lost
+    none.
+    """
     end_offset = _end_of(stored)
     later = [(epoch, start_offset) for epoch, start_offset in epochs if epoch > stored_epoch]
     if not later:
@@ -95,7 +99,9 @@ def _end_of(stored: StateResult) -> int:
 
 
 def _repair_calls(stored: StateResult, leader_epoch: int, end_offset: int) -> list[Call]:
-    """Only an initialization moves a position back. If the write after it is lost, records are delivered twice."""
+    """Returns the calls that cut the stored state back to `end_offset`. Only an initialization can move the position
+    back. If the write after it is lost, records are delivered twice.
+    """
     start_offset = min(stored.start_offset, end_offset)
     kept: list[StateBatch] = [
         each._replace(last_offset=min(each.last_offset, end_offset - 1))

@@ -6,7 +6,10 @@ from typing import NamedTuple
 
 
 class ShareCounters:
-    """All but `session_evictions` count records. Counterpart: ShareGroupMetrics, SharePartitionMetrics."""
+    """The counters behind the share group metrics. All count records, except `session_evictions`.
+
+    Counterpart: ShareGroupMetrics, SharePartitionMetrics.
+    """
 
     __slots__ = (
         "acknowledged",
@@ -22,7 +25,7 @@ class ShareCounters:
     def __init__(self) -> None:
         self.acquired = 0
         self.acknowledged = [0] * 5
-        """By type: gap, accept, release, reject, renew."""
+        """The number of acknowledged records by type: gap, accept, release, reject, renew."""
         self.lock_timeouts = 0
         self.over_delivery_limit = 0
         self.dead_letters = 0
@@ -38,12 +41,12 @@ class RunView(NamedTuple):
     first_offset: int
     last_offset: int
     state: str
-    """available, delayed, acquired, acknowledged, archiving or archived"""
+    """The run's state: available, delayed, acquired, acknowledged, archiving or archived."""
     delivery_count: int
     member_id: str = ""
     acquired_ms: int = 0
     lock_left_ms: int = 0
-    """These three are set only for acquired records."""
+    """The time until the lock expires. Like `member_id` and `acquired_ms`, it is set only for acquired records."""
     backoff_left_ms: int = 0
 
 
@@ -52,7 +55,7 @@ class LockTimeout(NamedTuple):
     records: int
     """How many records of one fetch were unfinished when their lock expired."""
     max_records: int
-    """How many the member had asked for."""
+    """The maximum number of records that the member had asked for in that fetch."""
 
 
 class PartitionView(NamedTuple):
@@ -63,7 +66,7 @@ class PartitionView(NamedTuple):
     end_offset: int
     """The first offset that was never in flight."""
     is_full: bool
-    """Whether the limit on locks allows no new records."""
+    """Whether the partition has reached its limit on record locks, so that no new records are delivered."""
     runs: list[RunView]
     last_timeout: LockTimeout | None
     is_strict: bool
