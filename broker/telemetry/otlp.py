@@ -30,13 +30,15 @@ class Point(NamedTuple):
     """The attributes of the client and of the point."""
     value: float
     is_counter: bool = False
-    """Whether it is monotonic."""
+    """Whether the metric is a monotonic sum, which only increases."""
     is_delta: bool = False
     """Whether the value is the change since the last push."""
 
 
 def read_points(data: bytes, points_max: int) -> list[Point]:
-    """Returns the first points of a MetricsData. Raises DecodeError if it is malformed."""
+    """Parses an OpenTelemetry MetricsData message, and returns up to `points_max` data points. Raises DecodeError if it
+    is malformed.
+    """
     try:
         return list(islice(_points(memoryview(data)), points_max))
     except (IndexError, struct.error):
@@ -102,7 +104,7 @@ def _attributes(message: memoryview, number: int) -> Attributes:
 
 
 def _messages(message: memoryview, number: int) -> Iterator[memoryview]:
-    """Yields the messages in one of the fields."""
+    """Yields each nested protobuf message in the field with this number."""
     for found, value in _fields(message):
         if found == number:
             if not isinstance(value, memoryview):

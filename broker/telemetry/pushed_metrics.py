@@ -21,9 +21,9 @@ PREFIX: Final = "kafka_client_"
 POINTS_MAX: Final = 2000
 """The maximum number of points read from one push."""
 ROOM: Final = 8 * 1024 * 1024
-"""The total size of all series, in characters."""
+"""The limit for the total size of all stored series, in characters."""
 SHARE: Final = 8
-"""One client may use 1/n of the total size."""
+"""The divisor for one client's limit: it may use `1 / SHARE` of the total size."""
 LABELS_MAX: Final = 16
 VALUE_MAX: Final = 128
 """Names and labels are truncated to this length."""

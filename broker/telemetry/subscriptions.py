@@ -46,7 +46,7 @@ class ClientSubscription(NamedTuple):
 
     subscription_id: int
     metrics: tuple[str, ...]
-    """Prefixes of names."""
+    """The name prefixes of the metrics to push."""
     interval_ms: int
 
 
@@ -80,7 +80,7 @@ class ClientInstance:
 
     @property
     def lifetime_ms(self) -> int:
-        """How long it may be silent before it expires."""
+        """How long the client instance may be silent before it expires."""
         return max(SILENCE_MIN_MS, 3 * self.wanted.interval_ms)
 
 
@@ -93,7 +93,7 @@ class Subscriptions:
         self._subscriptions: list[Subscription] = []
         self._version = 0
         self._instances: dict[Uuid, ClientInstance] = {}
-        """In LRU order."""
+        """The client instances by id, least recently used first."""
 
     def __len__(self) -> int:
         return len(self._instances)
