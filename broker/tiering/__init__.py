@@ -1,5 +1,5 @@
 """Tiered storage (KIP-405): closed segments are copied to an object store, and read from there once they are gone
-locally. A node without an object store imports nothing from here.
+locally. A node without an object store imports nothing from here. Read `manager.py` first.
 
     manager                              schedules all work; the rest of the broker knows it as a `RemoteTier`
     metadata_topic, metadata_reader      `__remote_log_metadata`, the only list of remote segments

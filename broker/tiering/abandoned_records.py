@@ -1,4 +1,4 @@
-"""Finds the records that were given up with an old store, once the operator has accepted a new one.
+"""Finds the records that became unreadable when the operator accepted a new object store in place of the old one.
 
 Their segments are still recorded, so the log starts before them, and its consumers get errors there. The objects may
 yet be copied over from the old store, so nothing is trimmed here: `doctor` names the command. Lost segments that the
@@ -39,7 +39,9 @@ class AbandonedRecords:
         self.queue = WorkQueue("a search for the records of the old store", self._step, lambda: 1)
 
     def schedule(self, replica: Replica) -> None:
-        """Searches a leader's log once, and then checks its start for as long as that is unreadable."""
+        """Queues a search for unreadable records at the start of a leader's log. It runs once per accepted store, and
+        is repeated while the log starts with such records.
+        """
         store_id = self._context.config.barnabas_tiered_accept_store
         if not store_id or not replica.state.is_leader or not self._context.guards.may_write():
             return
@@ -60,14 +62,16 @@ class AbandonedRecords:
         return False
 
     async def _skip_unreadable(self, replica: Replica, offset: int) -> int:
-        """Returns the first readable offset among the next few segments, or their end."""
+        """Returns the first readable offset from `offset` on within the next few remote segments, or else their end."""
         for each in (await self._verify(replica, offset)).unreadable:
             if each.first_offset <= max(offset, replica.log.log_start_offset):
                 offset = each.last_offset + 1
         return offset
 
     def describe(self) -> dict[str, str]:
-        """Returns the details of the safeguard by subject, and forgets the logs that this broker no longer leads."""
+        """Returns a safeguard message for each log that starts with unreadable records, and forgets the logs that this
+        broker no longer leads.
+        """
         self._searches = {
             replica: each
             for replica, each in self._searches.items()

@@ -29,11 +29,11 @@ from storage.remote.segment_jobs import DownloadRange
 
 _TEMPORARY_NAME: Final = ".remote-block-{node_id}.tmp"
 _FREE_SPACE_SHARE: Final = 4
-"""The cache takes at most a quarter of the space that the logs leave free."""
+"""The divisor that limits the cache to a quarter of the disk space that the logs leave free."""
 _HELD_SHARE: Final = 0.5
-"""The rest of the cache keeps the blocks that a response has only begun."""
+"""The fraction of the cache that running and unfetched reads may reserve. The rest keeps partly read blocks."""
 PASSED_BLOCKS: Final = 8
-"""How many passed blocks stay, for consumers close behind."""
+"""How many blocks stay cached after a consumer has read past them, for other consumers close behind."""
 
 
 _BlockKey = tuple[str, int]
@@ -102,11 +102,11 @@ class BlockCache:
         run_download: Callable[[DownloadRange, Sequence[File]], Awaitable[None]],
         parallel_downloads: Callable[[], int],
     ) -> None:
-        """Raises StartupError if the configured folder cannot be used."""
+        """Creates an empty cache. Raises StartupError if its configured folder cannot be used."""
         self.settings = settings
         self.parallel_downloads = parallel_downloads
         self.is_contended = False
-        """Whether reads wait for room, so that a block that is downloaded ahead would be evicted unread."""
+        """Whether reads are waiting for cache space. Nothing is read ahead then, because it would be evicted unread."""
         self._files = environment.files
         self._directories = [settings.cache_path] if settings.cache_path else list(directories)
         self._run_download = run_download
@@ -124,13 +124,15 @@ class BlockCache:
                 raise StartupError(f"rsm.config.fetch.chunk.cache.path: {error}") from None
 
     def can_hold(self, size: int) -> bool:
-        """Whether another read may keep that many bytes of blocks, cached or not. One always may."""
+        """Whether another read may reserve `size` bytes of the cache. It always may if nothing is reserved."""
         held, limits = self.blocks.reserved_bytes, self.blocks.limits
         max_bytes = min(limits.max_bytes, limits.max_entries * self.settings.block_bytes)
         return not held or held + size <= max_bytes * _HELD_SHARE
 
     def hold(self, size: int) -> None:
-        """Counts blocks that reads keep, or with a negative size give up. Cached blocks make room for them."""
+        """Reserves `size` bytes of the cache for a read, evicting blocks if necessary. A negative size releases
+        them.
+        """
         self.blocks.reserved_bytes += size
         if size > 0:
             self.blocks.trim()

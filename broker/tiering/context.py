@@ -31,7 +31,9 @@ class Guards(Protocol):
         """Whether the objects of a segment may be removed now. It entered DELETE_STARTED at `event_timestamp_ms`."""
 
     def earliest_ms(self) -> int:
-        """No deletion is dated before this time, so that a clock which is behind does not shorten that wait."""
+        """Returns the earliest timestamp to give a deletion, so that a slow clock cannot shorten the wait in
+        `may_delete`.
+        """
 
     def damaged_segments(self) -> Iterable[Uuid]:
         """Returns the remote segments that a check of the backup could not read."""
@@ -66,7 +68,9 @@ class TieringContext:
     new_connections: Callable[[], BrokerConnections]
     guards: Guards
     counters: defaultdict[str, TopicCounters] = field(default_factory=lambda: defaultdict(TopicCounters))
-    """By topic. The counts of deleted topics are kept under the empty name, so that the totals never decrease."""
+    """The counters of each topic, by name. The counts of deleted topics are kept under the empty name, so that the
+    totals never decrease.
+    """
 
     def forget_deleted_topics(self) -> None:
         for topic in [each for each in self.counters if each and each not in self.image().topics.by_name]:
@@ -78,8 +82,11 @@ class TieringContext:
         return self.layers().effective
 
     def limit_to_difference(self, replica: Replica, end_offset: int) -> int:
-        """Lowers the offset to where the replicas may differ. The store takes only one side, so the records from there
-        on are neither copied nor deleted by local retention until the operator has chosen."""
+        """Returns `end_offset`, or the offset at which the partition's replicas may differ if that is lower.
+
+        The store can hold only one version, so later records are neither copied nor deleted by local retention until
+        the operator has chosen a replica.
+        """
         offset = self.replicas.find_difference(replica.topic_partition, replica.topic_id)
         return end_offset if offset is None else min(offset, end_offset)
 

@@ -25,8 +25,10 @@ LOAD_POLL_S: Final = 0.2
 
 
 def find_readable_end(segment: RemoteSegment, lineage: Lineage) -> int:
-    """Returns up to where a reader may get the segment's records in place of the log's. Consumers get only those with
-    the log's leader epochs, but a restore prefers the segment with the highest one."""
+    """Returns the offset up to which a remote segment's records could be served in place of the local log's.
+
+    Consumers get only records with the log's leader epochs, but a restore prefers the segment with the highest epoch.
+    """
     last_offset = min(segment.end_offset, lineage.end_offset - 1)
     epoch = lineage.epoch_at(last_offset)
     return last_offset + 1 if epoch is None or segment.last_epoch > epoch else lineage.common_end(segment)
@@ -46,7 +48,9 @@ class CopyComparison:
         self._is_store_failing = False
 
     async def run(self, differing_offset: int) -> ComparedCopies:
-        """The whole local log is compared, because the known difference need not be the first."""
+        """Compares the local log with its remote copies, and returns the offset ranges that differ or could not be
+        checked. The whole local log is compared, because `differing_offset` need not be the first difference.
+        """
         log, clock = self._log, self._context.clock
         until_s = clock.monotonic() + LOAD_WAIT_S
         while not self._metadata.is_loaded(key_of(self._replica)) and clock.monotonic() < until_s:
@@ -59,7 +63,7 @@ class CopyComparison:
         return ComparedCopies(self._wrong, merge_ranges(unchecked))
 
     async def _compare(self, segment: RemoteSegment, end_offset: int) -> int:
-        """Returns how far the segment could be compared."""
+        """Compares one remote segment with the local log, and returns the offset up to which that was possible."""
         offset = max(segment.start_offset, self._log.local_start_offset)
         while offset < end_offset and (batches := await self._read(segment, offset, end_offset)) is not None:
             offsets = range(offset, batches[-1].next_offset if batches else end_offset)
@@ -68,7 +72,9 @@ class CopyComparison:
         return offset
 
     async def _read(self, segment: RemoteSegment, offset: int, end_offset: int) -> list[RecordBatch] | None:
-        """Returns None if the copy cannot be read. An outage of the store must not prevent the choice."""
+        """Reads batches from a remote segment. Returns None if that fails, because an outage of the store must not keep
+        the operator from choosing a replica.
+        """
         if self._is_store_failing:
             return None
         try:

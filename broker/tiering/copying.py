@@ -49,7 +49,7 @@ class CopyLag(NamedTuple):
 
 
 def uncopied_segments(log: Log) -> Sequence[Segment]:
-    """Returns the local segments from the first that is not completely copied. The last is the active one."""
+    """Returns the local segments that are not completely copied to remote storage, including the active one."""
     segments = log.segments
     return segments[floor_of(segments, max(log.tiered_end_offset, log.log_start_offset)) :]
 
@@ -86,7 +86,7 @@ class SegmentCopier:
         self._error_throttle = LogThrottle(ERROR_INTERVAL_S)
         self._waiting_since_s: dict[Replica, float] = {}
         self._producers: dict[Replica, KnownProducers] = {}
-        """Only for replicas that are in the queue after a successful copy."""
+        """The producer state at the end of each replica's last copied segment. Kept only until its next copy begins."""
 
     def schedule(self, replica: Replica) -> None:
         if self._next_end_offset(replica) is None or self._context.config.barnabas_read_only:
@@ -105,12 +105,14 @@ class SegmentCopier:
         self.failures.pop(replica, None)
 
     def lag(self, replica: Replica) -> CopyLag:
-        """Returns the closed segments that are not copied."""
+        """Returns the number and total size of the closed segments that are not copied yet."""
         closed = () if replica.log.config.is_copy_disabled else uncopied_segments(replica.log)[:-1]
         return CopyLag(len(closed), sum(each.size for each in closed))
 
     def stalled_s(self, replica: Replica) -> float:
-        """Returns for how long a segment has been due without any copy of the partition finishing, for any reason."""
+        """Returns how long the partition has had a segment due for copying without finishing a copy, whatever the
+        reason.
+        """
         now_s = self._context.clock.monotonic()
         return now_s - self._waiting_since_s.get(replica, now_s)
 
@@ -221,7 +223,9 @@ class SegmentCopier:
         return True
 
     async def _begin_attempt(self, replica: Replica, new: RemoteSegment) -> RemoteSegment:
-        """Returns a recorded attempt: a failed one with the same records if there are many, or else the new one."""
+        """Records the start of a copy, and returns the segment metadata to upload under. After many failures, it reuses
+        a failed attempt with the same records instead of recording `new`.
+        """
         failures = self.failures.get(replica)
         failed = None if failures is None else failures.take_settled()
         # An id may be used again only for the same records, and while no deletion of it has begun.

@@ -71,8 +71,11 @@ class SegmentDeleter:
         """The topics whose tiering this broker has seen being turned off."""
 
     def on_configs(self, before: MetadataImage, after: MetadataImage, changed: Iterable[ConfigResource]) -> None:
-        """Notes that tiering was turned off. The controller allows that only with the confirmation, which the user
-        may remove again before the objects are gone."""
+        """Remembers the topics whose tiering this configuration change turns off.
+
+        The controller allows that only with `remote.log.delete.on.disable`, but the user may remove that setting again
+        before the objects are gone.
+        """
         layers = self._context.layers()
         for resource in changed:
             old, new = (each.topics.by_name.get(resource.name) for each in (before, after))
@@ -86,7 +89,9 @@ class SegmentDeleter:
                 self._disabled.add(new.id)
 
     def report(self) -> None:
-        """Reports the topics that are not tiered, but whose objects stay for lack of a confirmation."""
+        """Reports the topics that are no longer tiered, but keep their remote segments because nothing confirms that
+        they may be deleted.
+        """
         context, details = self._context, {}
         self._disabled.intersection_update(context.image().topics.by_id)
         for key in self._metadata.state.partitions:
@@ -113,7 +118,7 @@ class SegmentDeleter:
         return key[0] not in self._context.image().topics.by_id
 
     async def _step(self, key: PartitionKey) -> bool:
-        """Returns whether more may be left to delete."""
+        """Deletes one batch of a partition's unneeded remote segments. Returns whether more may be left."""
         if not self._is_responsible(key):
             return False
         replica = self._context.replicas.find_by_id(*key)
@@ -160,8 +165,9 @@ class SegmentDeleter:
         )
 
     async def _expire_held(self, replica: Replica, start_offset: int, now_ms: int) -> int:
-        """Returns the log start offset after the topic's retention has passed the segments that wait for the choice of
-        a side. Other segments expire once they are copied."""
+        """Returns the log start offset after applying retention to the local segments that are not copied because the
+        replicas differ. Other segments expire only after they are copied.
+        """
         log, segments = replica.log, uncopied_segments(replica.log)
         has_difference = self._context.replicas.has_difference(replica.topic_partition, replica.topic_id)
         if not has_difference or start_offset < segments[0].base_offset:
@@ -179,10 +185,11 @@ class SegmentDeleter:
         return max(start_offset, segments[await self._context.read_lane(log).run(count_expired)].base_offset)
 
     async def _abandoned(self, key: PartitionKey, replica: Replica | None) -> list[RemoteSegment]:
-        """Returns segments of a topic that is deleted or no longer tiered.
+        """Returns the next remote segments to delete for a topic that is deleted or no longer tiered.
 
         This broker's image may be older than the segments. So they are listed first, and the image is checked once it
-        is known to be newer."""
+        is known to be newer.
+        """
         state = self._metadata.state.partition(*key)
         segments = _first_batch(chain(state.finished, state.copying.values()))
         if not segments or not self._is_abandoned(key, replica) or not await self._context.is_metadata_current():
@@ -210,7 +217,9 @@ class SegmentDeleter:
     # Deleting.
 
     async def _remove_objects(self, key: PartitionKey) -> bool:
-        """Removes the objects of some segments in DELETE_STARTED. This is the only place that removes recorded ones."""
+        """Deletes the objects of some segments in DELETE_STARTED, and returns whether more may be left. This is the
+        only place that removes recorded segments' objects.
+        """
         due = _first_batch(filter(self._is_due, self._metadata.state.partition(*key).deleting.values()))
         if not due or not self._identity.may_be_right:
             return False

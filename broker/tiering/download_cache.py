@@ -17,7 +17,7 @@ from storage.remote.errors import StoreUnavailableError
 V = TypeVar("V")
 
 MAX_DOWNLOADS: Final = 256
-"""Running or waiting for the I/O process."""
+"""The maximum number of downloads that are running or waiting for the I/O process."""
 
 
 class CacheLimits(NamedTuple):
@@ -34,11 +34,13 @@ class DownloadCache(Generic[V]):
         size_of: Callable[[V], int],
         dispose: Callable[[list[V]], object] = list.clear,
     ) -> None:
-        """`dispose` gets the only reference to a list of evicted values."""
+        """Creates an empty cache. `dispose` is called with a list of evicted values, and gets the only reference to
+        it.
+        """
         self.limits = limits
         self.size = 0
         self.reserved_bytes = 0
-        """The part of the limit that is used outside of the cache."""
+        """The bytes that callers have reserved. They count against the cache's size limit."""
         self._clock = clock
         self._size_of = size_of
         self._dispose = dispose

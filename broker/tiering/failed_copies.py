@@ -12,7 +12,9 @@ from typing import Final
 from storage.remote.segment_metadata import RemoteSegment
 
 ATTEMPTS_MAX: Final = 20
-"""With the default intervals, the oldest has settled by the time that this many have failed."""
+"""The number of failed copies of a segment after which their ids are reused. With the default intervals, the oldest
+attempt's writes can no longer arrive by then.
+"""
 
 
 class FailedCopies:
@@ -29,5 +31,7 @@ class FailedCopies:
         return len(self._attempts) < ATTEMPTS_MAX or now_s >= self._attempts[0][1]
 
     def take_settled(self) -> RemoteSegment | None:
-        """Returns the attempt to repeat, if no new one may be recorded."""
+        """Removes and returns the oldest failed attempt for reuse once `ATTEMPTS_MAX` have failed; otherwise returns
+        None.
+        """
         return self._attempts.popleft()[0] if len(self._attempts) >= ATTEMPTS_MAX else None

@@ -30,21 +30,25 @@ logger = logging.getLogger(__name__)
 
 PAUSE_MIN_S: Final = 2.5
 PAUSE_MAX_S: Final = 900.0
-"""A consumer's longest pause between fetches is assumed to be within these limits."""
+"""The upper limit for a consumer's estimated pause between fetches. `PAUSE_MIN_S` is the lower limit."""
 TAKEN_EXPIRY_S: Final = 1.0
-"""A fetch reads all its partitions again if one has to wait for the disk, so a result must survive its first use."""
+"""How long a result is kept after a fetch has used it. A fetch reads all its partitions again if one has to wait for
+the disk.
+"""
 SWEEP_S: Final = 1.0
 KNOWN_MAX: Final = 20_000
-"""The limit on waiting reads, on results, and on remembered pauses."""
+"""The limit for each of three counts: waiting reads, unused results, and remembered pauses of consumers."""
 BLOCKS_PER_READ: Final = 2
-"""A running read holds its first batch, which may cross the end of a block."""
+"""The cache blocks reserved for a running read. It holds its first batch, which may cross a block boundary."""
 BATCHED_ABOVE: Final = 32
 BATCH_S_PER_READ: Final = 0.0002
 BATCH_MAX_S: Final = 0.2
-"""A fetch looks at all its partitions for each result that wakes it, so many reads hand their results over together."""
+"""The longest delay for handing over the results of many reads together. That saves work, because a fetch checks all
+its partitions each time a result wakes it.
+"""
 
 _ReadKey = tuple[Replica, int, bool]
-"""With the offset, and whether the isolation level is read_committed."""
+"""Identifies a remote read: the replica, the offset, and whether the isolation level is read_committed."""
 
 
 class _Read:
@@ -54,9 +58,9 @@ class _Read:
         self.max_bytes = max_bytes
         self.asked_s = now_s
         self.pause_s = PAUSE_MIN_S
-        """The longest time between two requests for it."""
+        """The longest time so far between two fetches that asked for this read."""
         self.truncations = 0
-        """The log's count when the read started."""
+        """The log's number of truncations when the read started."""
         self.held_bytes = 0
         self.result: RemoteRecords | ErrorCode | None = None
 
@@ -69,7 +73,8 @@ class _Read:
 
 
 class PendingFetches:
-    """A `RemoteFetches`. The state of a read is the one dictionary that has it:
+    """Runs the remote reads of Fetch requests, and keeps their results. Implements `RemoteFetches`. Each read is in one
+    of these dictionaries:
 
     `_waiting`   for its turn, or for space in the cache
     `_running`   reading, with space reserved
@@ -83,7 +88,9 @@ class PendingFetches:
         self._reader = reader
         self._cache = cache
         self._waiting: OrderedDict[_ReadKey, _Read] = OrderedDict()
-        """They start in order of arrival, so that a consumer of many partitions cannot starve the others."""
+        """The reads that have not started. They start in order of arrival, so that a consumer of many partitions cannot
+        starve the others.
+        """
         self._running: dict[_ReadKey, _Read] = {}
         self._finished: dict[_ReadKey, _Read] = {}
         self._taken: OrderedDict[_ReadKey, _Read] = OrderedDict()

@@ -31,14 +31,14 @@ CHECKED_AT_ONCE: Final = 32
 CONCURRENCY: Final = 2
 RETRY_S: Final = 5.0
 COPIES_MAX: Final = 3
-"""A store that loses every object must not be filled with further attempts."""
+"""The maximum number of copies of one segment, so that a store which loses every object is not uploaded to forever."""
 
 
 class _Failure(NamedTuple):
     detail: str
     retry_s: float
     damaged: frozenset[Uuid]
-    """The copies that a new one should replace."""
+    """The ids of the damaged remote segments that a new copy should replace."""
 
 
 class LocalRetention:
@@ -59,13 +59,15 @@ class LocalRetention:
             self.schedule(replica)
 
     def damaged_copies(self, replica: Replica) -> frozenset[Uuid]:
-        """Returns the finished segments that must not count as copies, so that this broker makes another."""
+        """Returns the ids of the remote segments that were found damaged, and that this leader should copy again."""
         failure = self._failures.get(replica)
         is_copying = replica.state.is_leader and not replica.log.config.is_copy_disabled
         return failure.damaged if failure is not None and is_copying else frozenset()
 
     async def _step(self, replica: Replica) -> bool:
-        """Returns whether more may be left to delete."""
+        """Verifies the remote copies of some expired local segments, and deletes those segments. Returns whether more
+        may be left.
+        """
         log, truncations = replica.log, replica.log.truncations
         if replica.is_stopped or not log.config.is_tiered:
             self._set_failure(replica, None)
@@ -80,7 +82,9 @@ class LocalRetention:
             return False
 
         def find_verified_end() -> int:
-            """Evaluated at the deletion. After a move or a truncation, the checks may be of other records."""
+            """Returns the offset up to which segments may be deleted now. It is 0 if the log was moved or truncated
+            after its copies were checked.
+            """
             is_same = replica.log is log and log.truncations == truncations
             return self._context.limit_to_difference(replica, checked_end) if is_same else 0
 
@@ -98,7 +102,9 @@ class LocalRetention:
         return await self._context.read_lane(log).run(log.local_retention_end, copied_end, now_ms)
 
     async def _check_copies(self, replica: Replica, due_end: int) -> tuple[int, _Failure | None]:
-        """Returns the offset below which this broker has found all copies, and why it stopped early."""
+        """Verifies the remote copies up to `due_end`, a limited number at a time. Returns the offset below which all
+        are good, and the failure that stopped the check, if any.
+        """
         log = replica.log
         offset, checked = max(log.local_start_offset, log.log_start_offset), 0
         # One local segment may span any number of remote ones, and only whole segments are deleted.
@@ -111,7 +117,9 @@ class LocalRetention:
         return offset, None
 
     async def _check_copy(self, replica: Replica, offset: int) -> int | _Failure:
-        """Returns the end of a good copy that has the offset."""
+        """Returns the end offset of an intact remote segment that contains `offset`, or a `_Failure` if there is
+        none.
+        """
         lineage = lineage_of(replica.log)
         copies = [
             each for each in self._metadata.segments_of(replica).copies(offset, lineage) if lineage.includes(each)

@@ -38,7 +38,9 @@ class LostCopies:
         self._on_found = on_found
         self._suspects: dict[Replica, set[Uuid]] = {}
         self._lost: dict[Replica, set[Uuid]] = {}
-        """Both have only copies of the local segments of leaders."""
+        """The ids of each leader's remote segments that are confirmed lost. Like `_suspects`, it has only segments that
+        are still on the local disk.
+        """
         self.queue = WorkQueue("a check of lost remote segments", self._step, lambda: CONCURRENCY)
 
     def of(self, replica: Replica) -> set[Uuid]:

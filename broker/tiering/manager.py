@@ -41,11 +41,13 @@ from storage.remote.segment_metadata import SegmentEvent, SegmentState
 logger = logging.getLogger(__name__)
 
 SHORTEST_PAUSE_S: Final = 1.0
-"""Between rounds that changes have triggered, unless the interval is shorter."""
+"""The minimum pause between rounds that changes trigger, unless the configured interval is shorter."""
 
 
 class RemoteLogManager:
-    """A `RemoteTier`, and a publisher that is installed after the replicas'."""
+    """Runs tiered storage on a broker. It implements `RemoteTier`, and is a metadata publisher that must be installed
+    after the one for replicas.
+    """
 
     def __init__(self, context: TieringContext, storage: RemoteStorageManager, known: KnownStoreFile) -> None:
         self.context = context
@@ -118,7 +120,9 @@ class RemoteLogManager:
                 self._update_tiered_end(replica, is_appended=event.state is SegmentState.COPY_FINISHED)
 
     def _update_tiered_end(self, replica: Replica, *, is_appended: bool = False) -> None:
-        """Sets the offset up to which the log is copied. With `is_appended`, the earlier value still holds."""
+        """Recomputes the offset up to which the log is copied to remote storage. With `is_appended`, a copy was only
+        added, so the search starts from the previous value.
+        """
 
         def update() -> None:
             log, key = replica.log, key_of(replica)

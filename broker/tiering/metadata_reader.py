@@ -44,7 +44,7 @@ LONGEST_RETRY_S: Final = 1.0
 
 
 class Cursor:
-    """The position in one partition."""
+    """The read position in one partition of `__remote_log_metadata`."""
 
     __slots__ = ("end_offset", "leader_epoch", "offset", "partition")
 
@@ -53,7 +53,9 @@ class Cursor:
         self.leader_epoch = -1
         self.offset = 0
         self.end_offset: int | None = None
-        """The leader's first reported end, at which the partition is loaded; None until it has answered."""
+        """The end offset that the leader first reported; None until then. The partition is loaded once it is read up to
+        here.
+        """
 
     @property
     def is_loaded(self) -> bool:
@@ -61,7 +63,9 @@ class Cursor:
 
 
 class _Leader(Protocol):
-    """Both methods leave out partitions that have no result, and return an error code for ones that fail."""
+    """Reads `__remote_log_metadata` from one leader. Both methods leave out partitions without a result, and return an
+    error code for those that fail.
+    """
 
     async def offsets(self, cursors: Sequence[Cursor], timestamp: int) -> dict[Cursor, int | ErrorCode]: ...
 
@@ -70,7 +74,9 @@ class _Leader(Protocol):
 
 class MetadataReader:
     def __init__(self, context: TieringContext, on_change: Callable[[SegmentEvent | None], None]) -> None:
-        """`on_change` gets each event of a loaded partition, and None when a partition has loaded or all start over."""
+        """Creates an idle reader. `on_change` is called with each event of a loaded partition, and with None when a
+        partition has loaded or reading starts over.
+        """
         self._context = context
         self._on_change = on_change
         self._connections = context.new_connections()
@@ -80,7 +86,7 @@ class MetadataReader:
         self.progress = ChangeNotifier()
         self.has_unreadable_records = False
         self._tasks: dict[int, tuple[list[tuple[Cursor, int]], asyncio.Task[None]]] = {}
-        """By leader, with the cursors and leader epochs that each was started for."""
+        """The reading task for each leader's broker id, with the cursors and leader epochs that it was started for."""
         self._cancelled: set[asyncio.Task[None]] = set()
 
     @property
@@ -89,7 +95,7 @@ class MetadataReader:
         return bool(self.cursors) and all(each.is_loaded for each in self.cursors) and not self.has_unreadable_records
 
     def follow(self, topic: TopicImage | None) -> None:
-        """Takes over the topic's current partitions and leaders."""
+        """Starts and stops the reading tasks to match the topic's current partitions and leaders."""
         if topic is self.topic:
             return
         if self.topic is not None and (topic is None or topic.id != self.topic.id):
@@ -148,7 +154,9 @@ class MetadataReader:
                 await asyncio.sleep(LONGEST_RETRY_S)
 
     async def _read_once(self, leader: _Leader, cursors: list[Cursor]) -> None:
-        """Raises ApiError only if no partition made progress, so that a failing one does not slow down the others."""
+        """Fetches once from a leader, and applies the records. Raises ApiError only if no partition made progress, so
+        that a failing partition does not slow down the others.
+        """
         failure: ErrorCode | None = None
         if unmeasured := [each for each in cursors if each.end_offset is None]:
             for cursor, offset in (await leader.offsets(unmeasured, LATEST)).items():

@@ -44,7 +44,9 @@ _ID_WORDS: Final = Struct(">4I")
 
 
 def metadata_partition(topic_id: Uuid, partition: int, partitions: int) -> int:
-    """Returns the partition that has the events of a user's partition: Java's hash code, and then murmur2."""
+    """Returns the partition of `__remote_log_metadata` that holds the events of a user's partition. As in Kafka, it is
+    the murmur2 hash of Java's hash code.
+    """
     words = _ID_WORDS.unpack(topic_id)
     code = 1
     for value in (words[2] ^ words[3], words[0] ^ words[1], partition):
@@ -58,7 +60,9 @@ def key_of(replica: Replica) -> PartitionKey:
 
 class MetadataTopic:
     def __init__(self, context: TieringContext, on_change: Callable[[SegmentEvent | None], None]) -> None:
-        """`on_change` is as for `MetadataReader`."""
+        """Creates the topic's reader and producer. `on_change` is called with each new event, and with None when a
+        partition has loaded or reading starts over.
+        """
         self._context = context
         self._reader = MetadataReader(context, on_change)
         self._producer = InternalProducer(context.replicas, context.new_connections())
@@ -90,18 +94,20 @@ class MetadataTopic:
         return bool(cursors) and cursors[metadata_partition(*key, len(cursors))].is_loaded
 
     def is_complete_for(self, key: PartitionKey) -> bool:
-        """Whether an absent segment of the partition is absent from the topic too."""
+        """Whether the partition's remote segments are fully known: loaded, and with no unreadable metadata record."""
         return self.is_loaded(key) and not self._reader.has_unreadable_records
 
     def segments_of(self, replica: Replica) -> RemotePartition:
-        """Raises ApiError until they are loaded."""
+        """Returns the remote segments of the replica's partition. Raises ApiError while they are not loaded yet."""
         key = key_of(replica)
         if not self.is_loaded(key):
             raise ApiError(ErrorCode.REPLICA_NOT_AVAILABLE, f"{REMOTE_LOG_METADATA_TOPIC} is not loaded yet")
         return self.state.partition(*key)
 
     def is_led_here(self, key: PartitionKey) -> bool:
-        """Whether this broker leads the partition that has the events of the given one."""
+        """Whether this broker leads the partition of `__remote_log_metadata` that holds the given partition's
+        events.
+        """
         topic = self._reader.topic
         if topic is None:
             return False

@@ -18,17 +18,19 @@ RECHECK_S: Final = 1.0
 
 class ByteQuota:
     def __init__(self, limit: Callable[[], int], samples: int, sample_s: int, clock: Clock) -> None:
-        """After a pause, the bytes of all samples but one may be transferred at once."""
+        """Creates a quota of `limit()` bytes per second. After an idle period, it allows a burst worth `samples - 1`
+        windows of `sample_s` seconds.
+        """
         self.limit = limit
         self._burst_s = (samples - 1) * sample_s
         self._clock = clock
         self._used = 0.0
-        """The bytes that the limit has not yet allowed, as of `_updated_s`."""
+        """The bytes transferred that the rate limit has not paid off yet, as of `_updated_s`."""
         self._updated_s = clock.monotonic()
         self._throttle_times = Average()
 
     def record(self, size: int) -> None:
-        """A negative size takes back an estimate."""
+        """Counts transferred bytes against the quota. A negative size takes back an earlier estimate."""
         self._update()
         self._used = max(self._used + size, 0.0)
 
@@ -52,7 +54,7 @@ class ByteQuota:
 
     @property
     def average_throttle_ms(self) -> float:
-        """NaN if nothing was throttled in the last minute."""
+        """The average throttle time over the last minute; NaN if nothing was throttled."""
         return self._throttle_times.of(self._now_ms())
 
     def _now_ms(self) -> int:

@@ -37,22 +37,24 @@ logger = logging.getLogger(__name__)
 
 ERROR_INTERVAL_S: Final = 60.0
 ERROR_DELAY_S: Final = 0.2
-"""Some clients fetch again at once after an error, and each fetch would be a request to a store that is failing."""
+"""The delay before a failed or empty remote read returns. Some clients fetch again at once, and each fetch would be a
+request to a failing store.
+"""
 PREFETCHES_MAX: Final = 4
 PREFETCH_BYTES: Final = 4 << 20
-"""A read this close to the end of its segment starts the download of the next one."""
+"""The distance from the end of a segment at which a read starts downloading the next segment."""
 FAILURE_REPORTED_S: Final = 60.0
 
 
 class _Failure(NamedTuple):
     at_s: float
     offset: int | None
-    """None for a search by time."""
+    """The offset whose read failed; None for a search by timestamp."""
     error: str
 
 
 class RemoteLogReader:
-    """A `RemoteReader`."""
+    """Reads records and looks up offsets in the remote part of tiered logs. Implements `RemoteReader`."""
 
     def __init__(self, context: TieringContext, metadata: MetadataTopic, storage: RemoteStorageManager) -> None:
         self._context = context
@@ -68,10 +70,12 @@ class RemoteLogReader:
         self._error_throttle = LogThrottle(ERROR_INTERVAL_S)
         self._prefetches: set[asyncio.Task[None]] = set()
         self._failures: dict[TopicPartition, _Failure] = {}
-        """The latest one of each partition, oldest first."""
+        """The latest failed remote read of each partition, oldest first."""
 
     def recent_error(self, name: TopicPartition) -> str:
-        """Returns why a read has failed lately, unless the same read has succeeded since."""
+        """Returns the partition's remote read error of the last minute. Empty if there is none, or the same read has
+        succeeded since.
+        """
         self._expire_failures()
         return self._failures[name].error if name in self._failures else ""
 
@@ -165,7 +169,7 @@ class RemoteLogReader:
 
     @contextmanager
     def _skipping_replaced(self, replica: Replica, segment: RemoteSegment, damaged: set[Uuid]) -> Iterator[None]:
-        """Lets a search pass over a damaged segment, if others have all of its records."""
+        """Suppresses a DamagedCopyError from the block if other remote segments have all records of the damaged one."""
         try:
             yield
         except DamagedCopyError:
@@ -176,7 +180,9 @@ class RemoteLogReader:
                 raise
 
     def _prefetch_next(self, replica: Replica, segment: RemoteSegment, start: int, end: int, lineage: Lineage) -> None:
-        """Starts the next segment's download with the read that comes within PREFETCH_BYTES of this one's end."""
+        """Starts downloading the next segment if the read from `start` to `end` comes within PREFETCH_BYTES of the end
+        of `segment`.
+        """
         next_offset = segment.end_offset + 1
         offsets = next_offset - segment.start_offset
         # Estimated from the average size of a record.
@@ -257,8 +263,11 @@ class RemoteLogReader:
         return None
 
     async def offset_of_max_timestamp(self, replica: Replica) -> TimestampAndOffset | None:
-        """Unlike Apache Kafka, this includes the remote segments, so that tiering does not change the result, and
-        leaves out the records below the log start offset."""
+        """Returns the offset and timestamp of the record with the largest timestamp.
+
+        Unlike in Apache Kafka, remote segments are included, so that tiering does not change the result, and records
+        below the log start offset are left out.
+        """
         log, limit = replica.log, replica.settings.rules.max_decompressed_bytes
         with self._reporting_errors(replica):
             largest = await self._context.read_lane(log).run(log.largest_timestamp, limit)
@@ -267,7 +276,7 @@ class RemoteLogReader:
         return await self.offset_for_timestamp(replica, largest)
 
     async def _largest_remote(self, replica: Replica, largest: int) -> int:
-        """Returns the largest timestamp, if it is above the given one."""
+        """Returns the largest timestamp in the log's remote segments, or `largest` if none exceeds it."""
         log, limit = replica.log, replica.settings.rules.max_decompressed_bytes
         lineage, damaged = lineage_of(log), set[Uuid]()
         finished = self._metadata.segments_of(replica).finished.copy()
@@ -299,7 +308,9 @@ def _first_gap(segments: list[RemoteSegment], lineage: Lineage, offset: int, end
 
 
 def _reaching(segments: list[RemoteSegment], timestamp: int, end_offset: int) -> list[RemoteSegment]:
-    """Returns the segments before the offset that have the timestamp or a later one, by start offset."""
+    """Returns the segments that start before `end_offset` and have a record at or after `timestamp`, sorted by
+    offset.
+    """
     matching = [each for each in segments if each.max_timestamp_ms >= timestamp and each.start_offset < end_offset]
     return sorted(matching, key=attrgetter("start_offset"))
 

@@ -34,12 +34,16 @@ class RemoteParts:
         self._inspections: dict[Replica, _Inspection] = {}
 
     def unreferenced(self, replica: Replica) -> Sequence[RemoteSegment]:
-        """Returns the segments that were not the log's when it was last inspected."""
+        """Returns the remote segments whose records were not part of the log at its last inspection, as after an
+        unclean election.
+        """
         found = self._inspections.get(replica)
         return () if found is None else found.unreferenced
 
     def on_change_by_other_broker(self, replica: Replica) -> None:
-        """A deposed leader may finish a copy of records that this one lacks."""
+        """Makes the next round inspect a leader's log again, because a deposed leader may have finished copying records
+        that this log lacks.
+        """
         if replica.state.is_leader and (found := self._inspections.get(replica)) is not None:
             self._inspections[replica] = found._replace(inputs=())
 

@@ -38,8 +38,9 @@ class SegmentFiles(NamedTuple):
 
 
 class KnownProducers(NamedTuple):
-    """The producers at an offset, from the previous copy. They keep a run of missing snapshots from
-    taking quadratic time."""
+    """The producer snapshot at an offset, kept from the previous copy. Without it, rebuilding many missing snapshots in
+    a row would take quadratic time.
+    """
 
     offset: int
     snapshot: bytes
@@ -48,7 +49,9 @@ class KnownProducers(NamedTuple):
 def collect_files(
     log: Log, segments: Sequence[Segment], lineage: Lineage, known: KnownProducers | None
 ) -> SegmentFiles:
-    """Collects the files of the last but one of `segments`, which are the first segments of the log."""
+    """Collects the data and indexes to upload for one segment. `segments` runs from the log's first segment to the one
+    after it, so it is `segments[-2]`.
+    """
     segment, end_offset = segments[-2], segments[-1].base_offset
     producers = _producers_at_end(log, segments, known)
     epochs = lineage.epochs_between(min(lineage.epochs[0][1], segment.base_offset), end_offset)

@@ -30,7 +30,9 @@ from storage.remote.segment_metadata import RemoteSegment
 from storage.time_lookup import TimestampAndOffset, first_in_batch, largest_in_batch
 
 _HEADER: Final = Struct(">qi4xB6xi8xq")
-"""Base offset, length, magic, last offset delta and largest timestamp. The last two exist only in format 2."""
+"""The fields that a search reads from a batch header. Base offset, length, magic, last offset delta and largest
+timestamp. The last two exist only in format 2.
+"""
 _SEARCH_BYTES: Final = 4096
 _SKIP_BYTES: Final = 32_768
 
@@ -42,7 +44,7 @@ class RemoteSlice(NamedTuple):
     size: int
     first_batch_size: int
     upper_bound_offset: int
-    """Above every offset in the slice."""
+    """An offset that is higher than every offset in the slice."""
 
 
 class _Batch(NamedTuple):
@@ -51,7 +53,7 @@ class _Batch(NamedTuple):
     base_offset: int
     last_offset: int
     max_timestamp: int | None
-    """None in the formats before 2."""
+    """The batch's largest timestamp; None for message formats 0 and 1."""
 
 
 class SegmentReader:
@@ -156,8 +158,11 @@ class SegmentReader:
         return None
 
     async def _skip(self, batch: _Batch, limit: int, offset: int, timestamp: int = 2**63) -> int:
-        """The fast path for the many small batches between two index entries. Returns where a search goes on after
-        `batch`: at its end, or at a later batch that, like all before it, is below the three bounds."""
+        """Skips many small batches with one read, as a fast path for searches between two index entries.
+
+        Returns the position at which the search continues: the end of `batch`, or the start of a later batch. No batch
+        up to that later one reaches `offset` or `timestamp`, or extends beyond the position `limit`.
+        """
         block_bytes = self._blocks.block_bytes
         end = min(batch.end + _SKIP_BYTES, batch.position - batch.position % block_bytes + block_bytes, limit)
         if batch.end - batch.position > _SEARCH_BYTES or end <= batch.end:
@@ -176,12 +181,16 @@ class SegmentReader:
         return batch.end + skipped
 
     async def _search_start(self, offset: int) -> int:
-        """Returns the position from the index, unless a wrong index would make the search skip the offset."""
+        """Returns the position at which to start searching for an offset: the index's, or 0 if the index points too
+        far.
+        """
         position = self._index.lookup(offset)
         return position if not position or (await self._batch_at(position)).base_offset <= offset else 0
 
     def _cached_end(self, start: int, limit: int) -> int:
-        """Returns how far the bytes from `start` on are cached, up to `limit`, and holds their blocks."""
+        """Returns the position up to which the bytes from `start` are cached, at most `limit`, and pins their
+        blocks.
+        """
         block_bytes = self._blocks.block_bytes
         for number in range(start // block_bytes, -(-limit // block_bytes)):
             block = self._held.get(number) or self._blocks.cached(number)

@@ -36,7 +36,7 @@ class TieringStatus:
         return self._storage.last_error or ""
 
     def describe(self, replica: Replica) -> TieredPartition | None:
-        """Returns None unless the replica is the leader of a tiered partition."""
+        """Returns the tiering status of a partition; None unless it is tiered and this replica is its leader."""
         log, key = replica.log, key_of(replica)
         if replica.is_stopped or not replica.state.is_leader or not log.config.is_tiered:
             return None

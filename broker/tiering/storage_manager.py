@@ -64,18 +64,24 @@ logger = logging.getLogger(__name__)
 
 
 class RemoteStorageManager:
-    """Its coroutines raise StoreError, and ApiError(CORRUPT_MESSAGE) for a damaged batch."""
+    """Copies, reads and deletes remote segments. Its coroutines raise StoreError, and ApiError(CORRUPT_MESSAGE) for a
+    damaged batch.
+    """
 
     def __init__(
         self, config: Callable[[], NodeConfig], environment: Environment, client: StoreClient, log_dirs: Sequence[str]
     ) -> None:
-        """`config` returns the current settings. Raises StartupError if they describe no store."""
+        """Sets up access to the store. `config` returns the current settings. Raises StartupError if they describe no
+        store.
+        """
         self._config = config
         self.settings = settings = store_settings(config())
         self.last_error: str | None = None
         """Why the latest check of the store failed."""
         self.is_usable = True
-        """False while that check cannot write or read. A copy would then only add a failed attempt to the metadata."""
+        """Whether the last check of the store could write and read. If not, a copy would only add a failed attempt to
+        the metadata.
+        """
         self.on_usable: Callable[[], None] = lambda: None
         self.on_missing_object: Callable[[], None] = lambda: None
         self._client = client
@@ -92,7 +98,9 @@ class RemoteStorageManager:
         self._may_write = True
 
     def start(self, *, may_write: bool) -> None:
-        """Checks the store in the background; without `may_write` by listing instead of writing."""
+        """Starts checking the store in the background. Without `may_write`, the check lists objects instead of writing
+        one.
+        """
         self._is_checking_enabled, self._may_write = True, may_write
         self._start_check(0)
 
@@ -137,7 +145,9 @@ class RemoteStorageManager:
         await self._run(DeleteObjects(segment_keys(segment)[::-1]), Lane.CONTROL)
 
     async def verify_segment(self, segment: RemoteSegment) -> None:
-        """Asks the store itself, never a cache."""
+        """Checks a remote segment's objects in the store itself, bypassing the caches. Raises StoreError if that
+        fails.
+        """
         await self._run(VerifySegment(segment, self.settings.key_pairs), Lane.CONTROL)
 
     async def find_copy_damage(self, segment: RemoteSegment) -> str:
@@ -153,7 +163,9 @@ class RemoteStorageManager:
         return await self._run_read(FetchIndexes(segment, self.settings.key_pairs))
 
     async def read(self, segment: RemoteSegment, offset: int, max_bytes: int, end_offset: int) -> RemoteSlice | None:
-        """See `SegmentReader.read`."""
+        """Reads whole batches of a remote segment from `offset` on, as `SegmentReader.read` does. If the index leads to
+        a damaged batch, it scans the segment from its start.
+        """
         reader = await self._reader(segment)
         try:
             return await reader.read(offset, max_bytes, end_offset)
@@ -183,7 +195,9 @@ class RemoteStorageManager:
         return await reader.first_at_or_after(timestamp, from_offset, start_offset, max_decompressed_bytes)
 
     async def largest_timestamp(self, segment: RemoteSegment, start_offset: int, end_offset: int, limit: int) -> int:
-        """Returns the largest timestamp in a part of the segment. `limit` is for decompression."""
+        """Returns the largest timestamp between two offsets of the segment. `limit` caps a batch's decompressed
+        size.
+        """
         if start_offset <= segment.start_offset and end_offset > segment.end_offset:
             return segment.max_timestamp_ms
         return await (await self._reader(segment)).largest_timestamp(start_offset, end_offset, limit)

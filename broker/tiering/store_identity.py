@@ -63,19 +63,25 @@ class StoreIdentity:
         self._is_in_doubt = True
         self._accepted: str | None = None
         self.problem = ""
-        """Empty unless the store was found to be wrong."""
+        """Why the store is not the one that this cluster has used; empty unless that was found."""
         self.queue = WorkQueue("a check of the store's id", self._step, lambda: 1)
 
     @property
     def may_be_right(self) -> bool:
-        """False also while a first store waits for the recorded segments to load, which is no failure of a copy."""
+        """Whether the store may be this cluster's, so that copies and deletions may be tried.
+
+        It is also False while a broker that remembers no store waits for the recorded segments to load, which does not
+        count as a failed copy.
+        """
         return not self.problem and (bool(self._known.store.id) or self._metadata.is_complete or not self._is_in_doubt)
 
     def doubt(self) -> None:
         self._is_in_doubt = True
 
     def schedule(self) -> None:
-        """Asks the store only when in doubt, so that the I/O process of an idle broker can end."""
+        """Queues a check of the store's id, but only if it is in doubt, so that an idle broker's I/O process can
+        exit.
+        """
         # A broker that has not seen the accepted store would later accept any empty one in its place.
         if (accepted := self._context.config.barnabas_tiered_accept_store) != self._accepted:
             self._accepted, self._is_in_doubt = accepted, True
@@ -88,14 +94,14 @@ class StoreIdentity:
         return False
 
     async def confirm(self) -> None:
-        """Raises StoreError unless the store is the cluster's now."""
+        """Checks that the store is this cluster's right now, and raises StoreError if not."""
         if self.problem or not self._known.store.id or await self._read_id() != self._known.store.id:
             async with self._lock:
                 await self._examine()
         self._is_in_doubt = False
 
     async def _read_id(self) -> str | None:
-        """Returns None if the store has no id, and an empty one if it is unreadable."""
+        """Reads the id from the store. Returns None if there is none, and an empty string if it is damaged."""
         try:
             return uuid_to_string(uuid_from_string((await self._storage.read_object(self._key)).decode()))
         except ObjectNotFoundError:

@@ -21,9 +21,11 @@ from storage.remote.location import StoreLocation, parse_url
 from storage.remote.segment_format import KeyPair, SegmentFormat
 
 _BLOCK_BYTES_MAX: Final = 1 << 20
-"""A consumer's usual limit for a partition. A cold read waits for one block, and each partition keeps one."""
+"""The largest size of a cache block, which is a consumer's usual fetch limit per partition. An uncached read waits for
+one block, and each partition keeps one.
+"""
 _BLOCKS_MIN: Final = 16
-"""A small cache has smaller blocks, so that it holds at least this many."""
+"""The minimum number of blocks that the cache holds. A small cache uses smaller blocks to achieve that."""
 _CACHE_BYTES_MIN: Final = 8192
 _CACHE_FILES_MIN: Final = 256
 _INDEX_CACHE_ENTRIES: Final = 4096
@@ -44,13 +46,15 @@ class StoreSettings(NamedTuple):
     index_cache: CacheLimits
 
     def mask(self, message: str) -> str:
-        """Returns a message without the prefix, if `key.prefix.mask` asks for that."""
+        """Returns the message with the store's key prefix hidden, if `key.prefix.mask` is set."""
         prefix = self.location.prefix.rstrip("/")
         return message.replace(f"/{prefix}", "/<prefix>") if self.masks_prefix and prefix else message
 
 
 def store_settings(config: NodeConfig) -> StoreSettings:
-    """Raises StartupError."""
+    """Builds the settings of the tiered store from the node's configuration. Raises StartupError if they are
+    invalid.
+    """
     plugin = PluginSettings(config)
     key_pairs = tuple(KeyPair(name, *map(os.path.abspath, files)) for name, files in plugin.key_pairs().items())
     active = plugin["encryption.key.pair.id"] if plugin["encryption.enabled"] else None
@@ -84,7 +88,9 @@ def store_settings(config: NodeConfig) -> StoreSettings:
 
 
 def _block_bytes(cache_bytes: int) -> int:
-    """Each block is a request to the store. So a size that means "no cache" gets whole blocks, and keeps one."""
+    """Returns the block size for a cache of this size. A size that means "no cache" gets full blocks, because each
+    block costs a request to the store.
+    """
     return _BLOCK_BYTES_MAX if cache_bytes < _CACHE_BYTES_MIN else min(_BLOCK_BYTES_MAX, cache_bytes // _BLOCKS_MIN)
 
 
@@ -97,7 +103,9 @@ def _seconds(milliseconds: int) -> float:
 
 
 def _max_cache_files(cache_bytes: int) -> int:
-    """Each block takes a descriptor, and logs and connections need most of those."""
+    """Returns the maximum number of cached blocks. Each takes a file descriptor, and logs and connections need most of
+    those.
+    """
     limit = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
     wanted = max(_CACHE_FILES_MIN, cache_bytes // _BLOCK_BYTES_MAX)
     return wanted if limit == resource.RLIM_INFINITY else min(wanted, limit // 8)

@@ -18,13 +18,17 @@ from storage.remote.errors import DamagedCopyError, StoreError
 from storage.remote.segment_metadata import RemoteSegment
 
 SEGMENTS_AT_ONCE: Final = 8
-"""Few enough for one request of a client, even if the store takes a second for each of its own."""
+"""The number of segments verified per request. It fits a client's timeout even if each call to the store takes a
+second.
+"""
 
 
 async def verify_part(
     metadata: MetadataTopic, storage: RemoteStorageManager, lost: LostCopies, replica: Replica, offset: int
 ) -> VerifiedPart:
-    """Checks the log's segments from the offset on. Raises ApiError, also if the store fails as a whole."""
+    """Verifies the next few remote segments of a log from `offset` on, and returns the unreadable offset ranges. Raises
+    ApiError if this broker is not the leader, or the whole store fails.
+    """
     replica.check_leader()
     log, lineage = replica.log, lineage_of(replica.log)
     offset = max(offset, log.log_start_offset)
