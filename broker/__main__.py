@@ -1,4 +1,4 @@
-"""`python -m broker`: the command `barnabas`, in a checkout."""
+"""Runs the `barnabas` command from a source checkout, as `python -m broker`."""
 
 import sys
 

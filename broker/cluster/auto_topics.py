@@ -125,7 +125,7 @@ class AutoTopics:
         self._made: dict[str, float] = {}
         """When the controller confirmed the creation of each topic. This broker's metadata may lag behind."""
         self._failures: dict[str, tuple[float, str]] = {}
-        """For each failed topic, the end of its backoff and the reason."""
+        """When each topic whose creation failed may be retried, and why it failed."""
         self._internal_failures: dict[str, str] = {}
         """Why the last attempt to create an internal topic failed."""
         self._registered_brokers: int | None = None

@@ -107,7 +107,7 @@ class RepairService:
         self._gaps: set[tuple[TopicPartition, int]] = set()
         self._missing: dict[str, str] = {}
         self.differences: dict[Replica, int] = {}
-        """For each replica in which a repair found intact records that differ from another replica's, the offset. The
+        """The offset at which a repair found intact records that differ from another replica's, by replica. The
         comparison takes over once it can read that offset on both sides.
         """
         self._is_stopped = False

@@ -1,10 +1,10 @@
 """Chooses the records that a fetch acquires. These are pure functions of `Runs`.
 
-A fetch takes three steps. `next_range` names the offsets to look for, the shell finds their batches in the log, and
+A fetch takes three steps. `next_range` names the offsets to look for, the caller finds their batches in the log, and
 `acquire` delivers them. Records that came back go first. New ones follow, as far as the limit on locks lets them.
 Unless the member asks for a strict limit, whole batches are delivered, so both limits can be exceeded by one batch.
 
-An offset without a record is no job (`record_gaps.py`). It is archived before any delivery, and no limit counts it.
+An offset without a record is a gap (`record_gaps.py`). It is archived before any delivery, and no limit counts it.
 
 Postponed records must not hold up the others. So in a group with a backoff or a delay, the limit on locks counts only
 the records that are available now, acquired or archiving. Kafka counts all offsets from the start offset on.

@@ -1,6 +1,6 @@
 """Writes the records that a share group archives into its dead letter topic (KIP-1191).
 
-Each job becomes one record, whose headers say where it came from and why. Key and value are copied if the group
+Each one becomes a record, whose headers say where it came from and why. Key and value are copied if the group
 asks for that. Records of partition P go to partition P modulo the topic's count, with acks=all, at least once.
 
 An offset that the intact log shows to be no record gets no letter, but one that retention has deleted does.

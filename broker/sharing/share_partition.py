@@ -64,9 +64,8 @@ VERIFY_INTERVAL_S: Final = 5.0
 replaced.
 """
 IDLE_START_STORE_S: Final = 10.0
-"""How long a new group waits for a first record before it stores its start offset anyway. A new group that has seen no
-record for this long stores its start offset nevertheless. Kafka shows no offset until the first record, and skips all
-records that arrive between a change of leader and the group's next fetch.
+"""How long a new group waits for a first record before it stores its start offset anyway. Kafka shows no offset
+until the first record, and skips all records that arrive between a change of leader and the group's next fetch.
 """
 START_STORE_RETRY_S: Final = 1.0
 _TICK_S: Final = 0.001

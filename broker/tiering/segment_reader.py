@@ -30,7 +30,7 @@ from storage.remote.segment_metadata import RemoteSegment
 from storage.time_lookup import TimestampAndOffset, first_in_batch, largest_in_batch
 
 _HEADER: Final = Struct(">qi4xB6xi8xq")
-"""The fields that a search reads from a batch header. Base offset, length, magic, last offset delta and largest
+"""The fields that a search reads from a batch header: base offset, length, magic, last offset delta and largest
 timestamp. The last two exist only in format 2.
 """
 _SEARCH_BYTES: Final = 4096
