@@ -8,11 +8,11 @@ start/serve: start a local broker, run Kafka on a laptop, development
 start/serve#check-that-it-is-running-and-healthy: cluster health check, status, is the broker up
 start/serve#default-ports-and-how-to-change-them: address already in use, port conflict
 start/serve#connect-from-another-computer: remote access, expose on the network, LAN, bind to all interfaces, advertised listeners
-start/containers: run in Docker, Docker Compose file, Docker image
+start/containers: run in Docker, Docker Compose file, Docker image, try it in a container
 start/compatibility: supported clients and Kafka versions, drop-in replacement
 start/migrate: move from Kafka, replace an existing Kafka cluster
 start/migrate#from-a-managed-cluster: mirror or replicate topics to another cluster, Confluent Cloud, MSK, Aiven
-develop/clients: connect my application, client library, producer and consumer example code, SDK
+develop/clients: connect my application, client library, producer and consumer example code, SDK, publish and subscribe from my code, C#, .NET, Rust, PHP, Ruby
 develop/clients#confluent-kafka: Python producer and consumer, send and receive messages in Python
 develop/clients#java: Java producer and consumer, Kotlin, Scala, Maven, Gradle
 develop/clients#franz-go: Go producer and consumer
@@ -25,8 +25,10 @@ develop/testing: automated tests, embedded broker, fixture
 develop/apply: topics as code, infrastructure as code, declarative YAML, GitOps, create topics at startup, provision
 develop/commands: command line tool
 develop/commands#profiles: switch between clusters, save connection settings, context
+develop/topics#create-a-topic: new topic, auto-create, channel, stream
+develop/topics#allow-larger-messages: maximum message size, size limit, big payload or file
 develop/topics#list-topics-and-see-their-size: describe a topic, disk usage of a topic, count its messages
-develop/topics#change-how-long-messages-are-kept: retention.ms, set the retention period, delete messages automatically
+develop/topics#change-how-long-messages-are-kept: retention.ms, keep data for days, weeks or months, set the retention period, delete messages automatically
 develop/topics#delete-old-messages-or-empty-a-topic: purge a topic, clear all data, delete a single message
 develop/groups#list-groups-and-check-their-lag: consumer lag, how far behind, current offset, who is consuming
 develop/groups#reset-offsets-to-read-messages-again: consume from the beginning, replay from a timestamp
@@ -42,7 +44,7 @@ develop/sql: query, count, filter, join and aggregate messages, analytics
 develop/queues: distribute work between workers, competing consumers, acknowledge
 develop/queues#retries-and-delays: retry failed messages, delayed or scheduled delivery
 develop/compaction: latest value per key, compacted topic, delete by key, GDPR
-develop/registry: use Avro, Protobuf or JSON Schema, validate messages, serialize
+develop/registry: use Avro, Protobuf or JSON Schema, validate messages, serialize, enforce a schema
 develop/schemas: schema evolution, add or remove a field, backward compatibility, breaking change
 develop/rest: send and read messages with curl, without a client library
 run/limits#how-large-can-a-cluster-be: capacity, sizing, maximum number of partitions, topics and connections
@@ -56,15 +58,15 @@ run/operate#restarting-a-node: rolling restart without downtime, maintenance, st
 run/operate#your-own-certificate: custom TLS certificate, Let's Encrypt, certbot, renew
 run/operate#a-full-disk: free up disk space
 run/operate#adding-a-machine-or-a-disk: add a broker to the cluster, scale out, more storage
-run/upgrade: update to a new version
-run/backup: back up my data, make or schedule backups, disaster recovery, snapshot
+run/upgrade: update to a new version, install a newer release, patch
+run/backup: back up my data, make or schedule backups, disaster recovery, snapshot, set up backups
 run/backup-encryption: encryption at rest
-run/watch: alerts, get notified by email or Slack when a broker is down, alert on consumer lag
+run/watch: alerts, get notified by email or Slack when a broker is down, alert on consumer lag, SMS, phone, on call, when something breaks
 run/metrics: monitor the cluster, scrape endpoint
 run/security: secure the cluster
 run/security#tls: enable TLS, encrypt traffic
 run/security#authentication: require a login, password protection, add a user, change a password
-run/security#acls: restrict who can read or write a topic, read-only user, grant access
+run/security#acls: restrict who can read or write a topic, read-only user, grant access, give an application access to a topic
 run/security#quotas: limit a noisy client
 run/security#audit-log: who changed or deleted something, history of changes
 run/durability: avoid data loss, lose messages in a crash
@@ -73,8 +75,10 @@ run/rebalancing: move partitions between brokers, uneven load
 fix/troubleshooting: error, problem, debug, help, not working
 fix/troubleshooting#a-client-cannot-connect: connection refused, broker not available
 fix/troubleshooting#a-consumer-gets-no-records: consumer is not receiving messages, reads nothing
+fix/troubleshooting#records-are-gone-or-an-offset-is-out-of-range: messages are missing, or expire too early
+fix/troubleshooting#a-node-does-not-start: broker crashes or exits at startup
 fix/lag: consumer lag, slow or stuck consumer, how far behind
-fix/recovery: disaster recovery, server died, disk failure
+fix/recovery: disaster recovery, server died, disk failure, get data back, recover after a crash
 fix/restore: restore from a backup, point in time
 fix/restore#a-deleted-topic: accidentally deleted, undo
 reference/glossary: meaning, definition, concepts, terminology

@@ -55,9 +55,23 @@ function synonymLength(wordStems, start) {
   return length;
 }
 
+/** Moves the second word of a known verb beside its first: "turn the backup on" becomes "turn on the backup". */
+function joinVerbs(words) {
+  const joined = [...words];
+  words.forEach((word, end) => {
+    if (!/^(up|on|off|back)$/i.test(word)) return;
+    for (let start = end - 1; start >= Math.max(0, end - LONGEST_PHRASE); start--) {
+      if (!synonyms.has(`${stem(joined[start])} ${stem(word)}`)) continue;
+      joined.splice(start + 1, 0, ...joined.splice(end, 1));
+      break;
+    }
+  });
+  return joined;
+}
+
 /** Returns the terms under which a text is found: its words, the parts of its names, and known phrases. */
 function indexTerms(text) {
-  const words = splitWords(text);
+  const words = joinVerbs(splitWords(text));
   const wordStems = words.map(stem);
   return words.flatMap((word, position) => {
     const length = synonymLength(wordStems, position);
@@ -105,9 +119,7 @@ function setUp({ config, docs }) {
 /** Returns a map for each word or phrase of the query, with the terms that stand for it and their weights. */
 function parseQuery(query) {
   const isKnown = (word) => stem(word) in index.invertedIndex || synonyms.has(stem(word));
-  const words = splitWords(query)
-    .slice(0, MAX_QUERY_WORDS)
-    .flatMap((word) => (isKnown(word) ? word : splitName(word)));
+  const words = joinVerbs(splitWords(query).slice(0, MAX_QUERY_WORDS)).flatMap((word) => (isKnown(word) ? word : splitName(word)));
   const wordStems = words.map(stem);
   const concepts = new Map();
   for (let position = 0, length; position < words.length; position += length || 1) {

@@ -35,6 +35,8 @@ TASKS = {
     "web ui": "develop/console",
     "add a login for my app": "develop/clients",
     "how do I rewind a subscriber": "develop/groups",
+    "backup": "run/backup",
+    "get my topic back": "fix/restore",
     "k8s": "other-setups/kubernetes",
     "uninst": "start/install",
 }
