@@ -53,7 +53,7 @@ class Brokers:
                 "or has no barnabas.backup.url"
             ) from None
         except (OSError, msgspec.DecodeError) as error:
-            raise BackupError(f"broker {broker_id} does not respond: {error or type(error).__name__}") from None
+            raise BackupError(f"broker {broker_id} does not respond: {str(error) or type(error).__name__}") from None
 
     def _peer(self, broker_id: int) -> Peer:
         listener = self._context.config.inter_broker_listener_name
