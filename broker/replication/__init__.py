@@ -1,4 +1,4 @@
-"""The partitions that this broker hosts.
+"""The partitions that this broker hosts. Start with `replica.py`.
 
     replica_manager.py  all replicas; publisher.py applies metadata changes to it
     replica.py          one partition: its log, its role, its delayed requests

@@ -15,7 +15,7 @@ from protocol.errors import StorageError
 
 R = TypeVar("R")
 R_contra = TypeVar("R_contra", contravariant=True)
-"""Both stand for `Replica`, whose module imports this one."""
+"""`R` and `R_contra` stand for `Replica`, which cannot be imported here because its module imports this one."""
 
 
 class ReplicaHost(Protocol[R]):
@@ -62,7 +62,7 @@ class IdleReader(Protocol):
     """A fetch session that skips the replica until it is told of a change."""
 
     def wake(self, has_records: bool = False) -> None:
-        """Includes the replica in the next fetch, and in the one that is waiting now."""
+        """Includes the replica in the session's next fetch, and in a fetch that is currently waiting."""
 
     def wake_if_outdated(self) -> None: ...
 

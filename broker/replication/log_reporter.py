@@ -21,7 +21,9 @@ from protocol.ids import Uuid
 from protocol.internal_topics import COORDINATOR_TOPICS
 
 STATUS_PARTITIONS_MAX: Final = 60
-"""With the longest names, this many still fit into a string of DescribeConfigs."""
+"""The most partitions that the recovery status lists. Even with the longest names, they fit into one string of a
+DescribeConfigs response.
+"""
 
 
 class LogReporter:
@@ -66,7 +68,9 @@ class LogReporter:
         return LogReports(self._time_ms(), logs) if logs else None
 
     def _time_ms(self) -> int:
-        """A machine without a battery for its clock may boot in the past."""
+        """Returns the wall time for a report, but no earlier than the coordinators' last records or the last known
+        loss. A machine without a battery for its clock may boot in the past.
+        """
         logs = (each.log for each in self._replicas if each.topic_partition.topic in COORDINATOR_TOPICS)
         written_ms = max((segment.max_timestamp or 0 for log in logs for segment in log.segments[-2:]), default=0)
         return max(self._replicas.clock.wall_ms(), written_ms, self._losses.latest_ms + 1)

@@ -31,12 +31,16 @@ NO_EPOCH: Final = -1
 NO_LEADER: Final = -1
 NEVER_S: Final = float("-inf")
 DISK_FULL_MAX_BYTES: Final = 0
-"""A follower that had no space for a partition's records fetches it again with this limit. Any leader still returns one
-batch and the offsets; a Barnabas leader also stops waiting for the follower."""
+"""The `partition_max_bytes` with which a follower signals that it had no disk space for the partition's records. Any
+leader still returns one batch and the offsets; a Barnabas leader also stops waiting for the follower.
+"""
 JOIN_WAIT_S: Final = 0.25
-"""For how long the high watermark waits for a follower outside the ISR, from the time when that was last caught up."""
+"""How long the high watermark waits for a follower outside the ISR, counted from when the follower was last caught up.
+"""
 JOIN_WAIT_ROUNDS: Final = 3
-"""The same in fetch rounds, for a slower follower that keeps up: its last one, its next one, and one to spare."""
+"""The number of fetch rounds for which the high watermark waits for a follower outside the ISR, if that is longer than
+`JOIN_WAIT_S`. It covers the follower's last round, its next one, and one to spare.
+"""
 
 
 @dataclass(slots=True, eq=False, repr=False)
@@ -50,18 +54,24 @@ class FollowerState:
     last_fetch_s: float = NEVER_S
     last_caught_up_s: float = NEVER_S
     round_s: float = 0.0
-    """The time between its last two fetches, if it has copied in between all that the leader had, and is still behind.
-    Otherwise 0."""
+    """The time between the follower's last two fetches, if it is keeping pace: it has copied all that the leader had at
+    the earlier fetch, but is still behind. Otherwise 0.
+    """
     previous_round_s: float = 0.0
     broker_epoch: int | None = None
     out_since_s: float | None = None
-    """When it left the ISR, for diagnostics; None if it is in the ISR or the time is unknown."""
+    """When the follower left the ISR, for diagnostics. None if it is in the ISR or the time is unknown."""
     was_out_before: bool = False
-    """Whether it was already out of the ISR when this broker became leader, and so may have been out for longer."""
+    """Whether the follower was already outside the ISR when this broker became leader, and so may have been out for
+    longer than `out_since_s` says.
+    """
 
     def reset(self, now_s: float, leader_end_offset: int, *, is_new_leader: bool, is_in_sync: bool) -> None:
-        """Begins a leader epoch. A follower in the ISR counts as caught up just now, so that it is not thrown out
-        before it could fetch. One outside counts as never caught up, so that it holds back nothing."""
+        """Resets the follower's state for a new leader epoch.
+
+        A follower in the ISR counts as caught up now, so that it is not removed before it can fetch. A follower outside
+        the ISR counts as never caught up, so that the high watermark does not wait for it.
+        """
         self.last_caught_up_s = now_s if is_in_sync else NEVER_S
         self.round_s = 0.0
         if is_new_leader:
@@ -94,13 +104,14 @@ class FollowerState:
         self.broker_epoch = broker_epoch
 
     def leave_isr(self) -> None:
-        """Forgets the times of its fetches, which say nothing about how far behind it is when it returns."""
+        """Resets the follower's fetch times when it leaves the ISR. They say nothing about its lag when it returns."""
         self.last_caught_up_s = self.last_fetch_s = NEVER_S
         self.round_s = 0.0
 
     def join_deadline_s(self, wait_max_s: float) -> float:
-        """Returns until when the high watermark waits for it while it is outside the ISR. The shorter of two rounds
-        counts, because a single long one is an outage, which has left a backlog."""
+        """Returns the time until which the high watermark waits for this follower while it is outside the ISR. The
+        shorter of its last two fetch rounds counts, because a single long round is an outage, which has left a backlog.
+        """
         wait_s = max(JOIN_WAIT_S, JOIN_WAIT_ROUNDS * min(self.round_s, self.previous_round_s))
         return self.last_caught_up_s + min(wait_s, wait_max_s)
 
@@ -110,7 +121,9 @@ class FollowerState:
         self.last_caught_up_s = max(self.last_caught_up_s, now_s)
 
     def caught_up_s(self, fetch_offset: int) -> float:
-        """Returns when it was last caught up, given a fetch behind the leader's end that may not be recorded yet."""
+        """Returns when the follower was last caught up, taking into account a fetch at `fetch_offset` that may not be
+        recorded yet. That offset must be below the leader's log end offset.
+        """
         has_reached = fetch_offset >= self.last_fetch_leader_end_offset
         return max(self.last_caught_up_s, self.last_fetch_s) if has_reached else self.last_caught_up_s
 
@@ -163,7 +176,7 @@ class Partition:
         self.isr: tuple[int, ...] = ()
         """The ISR as the controller committed it; empty on a follower."""
         self.is_follower_in_isr = False
-        """Whether the metadata had this replica in the ISR when it last made it a follower."""
+        """Whether this replica was in the ISR according to the last metadata that made it a follower."""
         self.proposed_isr: tuple[int, ...] | None = None
         """The ISR that this leader has proposed to the controller, until the controller has answered."""
         self.followers: dict[int, FollowerState] = {}
@@ -204,7 +217,7 @@ class Partition:
 
     @property
     def effective_min_insync_replicas(self) -> int:
-        """min.insync.replicas, but no more than there are replicas at all."""
+        """The value of min.insync.replicas, capped at the number of replicas."""
         return min(self._min_insync_replicas, len(self.followers) + 1)
 
     @property
@@ -212,8 +225,9 @@ class Partition:
         return self.is_leader and not self.has_enough_in_sync
 
     def become_leader(self, registration: PartitionRegistration, log_end_offset: int, now_s: float) -> bool:
-        """Applies the state that the controller committed. Returns True for a new leader epoch, which the caller must
-        record as starting at `log_end_offset`. A stale registration is ignored."""
+        """Makes this replica the leader, with the partition state that the controller committed. Returns True for a new
+        leader epoch, which the caller must record as starting at `log_end_offset`. A stale registration is ignored.
+        """
         if registration.partition_epoch < self.partition_epoch:
             return False
         # If the metadata skips epochs, another broker may have led in between and followers may have truncated. Kafka
@@ -240,8 +254,9 @@ class Partition:
         return is_new_epoch
 
     def become_follower(self, registration: PartitionRegistration) -> bool:
-        """Applies the state that the controller committed. Returns True for a new leader epoch, in which the log must
-        be compared with the leader's. A stale registration is ignored."""
+        """Makes this replica a follower, with the partition state that the controller committed. Returns True for a new
+        leader epoch, in which the log must be compared with the leader's. A stale registration is ignored.
+        """
         if registration.partition_epoch < self.partition_epoch:
             return False
         is_new_epoch = registration.leader_epoch > self.leader_epoch
@@ -283,7 +298,7 @@ class Partition:
     # High watermark and acknowledgement.
 
     def check_enough_in_sync(self) -> None:
-        """Raises NOT_ENOUGH_REPLICAS where an append with acks=all must be refused."""
+        """Raises ApiError with NOT_ENOUGH_REPLICAS if the ISR is too small for an append with acks=all."""
         if not self.has_enough_in_sync:
             raise ApiError(
                 ErrorCode.NOT_ENOUGH_REPLICAS,
@@ -294,8 +309,9 @@ class Partition:
     def next_high_watermark(
         self, own_end_offset: int, now_s: float, join_wait_max_s: float, is_eligible: IsEligible
     ) -> int | None:
-        """Returns where the high watermark may rise to, or None while it must stand still. `own_end_offset` says how
-        far the leader's own log counts."""
+        """Returns the offset to which the high watermark may advance, or None if the ISR is below its minimum size.
+        `own_end_offset` is the leader's log end offset, or its synced offset with flush.messages=1.
+        """
         if not self.has_enough_in_sync:
             return None
         high_watermark = own_end_offset
@@ -310,8 +326,9 @@ class Partition:
         return high_watermark
 
     def join_deadline_s(self, own_end_offset: int, now_s: float, join_wait_max_s: float) -> float | None:
-        """Returns when `next_high_watermark` can rise without another fetch, because a wait for a follower outside the
-        ISR ends."""
+        """Returns when the next wait for a follower outside the ISR ends, or None if there is no such wait. At that
+        time the high watermark may advance without another fetch.
+        """
         maximal_isr = self.maximal_isr
         deadlines = [
             each.join_deadline_s(join_wait_max_s)
@@ -346,7 +363,7 @@ class Partition:
     def expanded_isr(
         self, follower: FollowerState, high_watermark: int, is_eligible: IsEligible
     ) -> tuple[int, ...] | None:
-        """Returns the ISR with `follower` in it, or None if that is not to be proposed now."""
+        """Returns the ISR to propose so that `follower` joins it, or None if the follower cannot join now."""
         if (
             self.proposed_isr is not None
             or not self.is_leader
@@ -359,7 +376,7 @@ class Partition:
         return (*self.isr, follower.broker_id)
 
     def shrunk_isr(self, leader_end_offset: int, now_s: float, lag_max_s: float) -> tuple[int, ...] | None:
-        """Returns the ISR without the followers that lag, or None if that is not to be proposed now."""
+        """Returns the ISR to propose without the lagging followers, or None if none lags or a proposal is pending."""
         if self.proposed_isr is not None or not self.is_leader:
             return None
         in_sync = tuple(
@@ -371,10 +388,12 @@ class Partition:
         return in_sync if len(in_sync) < len(self.isr) else None
 
     def isr_without_full(self, follower: FollowerState) -> tuple[int, ...] | None:
-        """Returns the ISR without a follower whose disk is full, or None if that is not to be proposed now.
+        """Returns the ISR to propose without a follower whose disk is full, or None if the follower cannot be removed
+        now.
 
         An ISR below the minimum would accept no more than before. So such a follower stays until it has lagged for too
-        long, and can still be elected meanwhile."""
+        long, and can still be elected meanwhile.
+        """
         if follower.broker_id not in self.maximal_isr:
             follower.last_caught_up_s = NEVER_S  # It is not about to join.
             return None

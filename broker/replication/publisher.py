@@ -74,7 +74,7 @@ ELECT_ANOTHER: Final = (
 
 
 AssignDirectory = Callable[[Uuid, int, Uuid], None]
-"""(topic id, partition, directory id)"""
+"""A callback that reports a replica's log directory, with the arguments topic id, partition and directory id."""
 
 
 class _LocalPartition(NamedTuple):
@@ -86,8 +86,9 @@ class _LocalPartition(NamedTuple):
 
 
 def _is_needed(registration: PartitionRegistration, broker_id: int) -> bool:
-    """Whether this may be the only replica with all records. With an empty ISR, the eligible replicas wait for each
-    other."""
+    """Whether the broker's replica may be the only one with all committed records. With an empty ISR, the eligible
+    replicas wait for each other.
+    """
     if registration.isr:
         return registration.isr == (broker_id,)
     return broker_id in (registration.elr or registration.last_known_elr)
@@ -103,7 +104,9 @@ class ReplicaPublisher:
         clock: Clock,
         executor: Executor,
     ) -> None:
-        """`assign_directory` is called with a replica's log directory if it differs from the metadata."""
+        """Creates the publisher. `assign_directory` is called for each replica whose log directory differs from the
+        metadata.
+        """
         self._node_id = node_id
         self._manager = manager
         self._directories = manager.directories
@@ -122,7 +125,7 @@ class ReplicaPublisher:
         self._to_retry: dict[TopicPartition, Uuid] = {}
         """Partitions whose logs are retried because of a full disk or a foreign folder, with their topic ids."""
         self._settings: dict[tuple[tuple[str, str], ...], TopicSettings] = {}
-        """Resolved settings by topic overrides, which most topics share."""
+        """A cache of resolved topic settings, keyed by the topic's overrides. Most topics have the same overrides."""
         self._tiered_throttle = LogThrottle(math.inf)
         self._has_new_defaults = False
         """Whether a change of the node's configuration affects topics and has not been applied to the replicas yet."""
@@ -171,8 +174,9 @@ class ReplicaPublisher:
         return partial(self._apply_locked, topics, to_configure, is_first=is_first)
 
     def _take_roles(self, changes: LocalReplicaChanges) -> bool:
-        """Gives replicas that are here their new roles, without waiting; most changes concern nothing else. Returns
-        False, having done nothing, if a partition is not here yet, or there are very many."""
+        """Applies role changes synchronously, which is all that most metadata changes need. Returns False without any
+        effect if a partition is not hosted here yet, or if there are too many changes for one loop iteration.
+        """
         if len(changes.leaders) + len(changes.followers) > CHANGED_AT_ONCE:
             return False
         infos = (*changes.leaders.items(), *changes.followers.items())
@@ -278,7 +282,7 @@ class ReplicaPublisher:
         return [image for image in map(self._image.topics.by_name.get, topics) if image is not None]
 
     def _replicas_of(self, topics: Iterable[TopicImage]) -> Iterator[Replica | None]:
-        """Yields the replicas of this broker, and None for partitions without one."""
+        """Yields this broker's replica for each partition of the topics, or None where it has no replica."""
         for topic in topics:
             for partition in topic.partitions:
                 yield self._manager.find(topic.name, partition)
@@ -417,8 +421,9 @@ class ReplicaPublisher:
                 partition_log.note_missing(Evidence.EARLIER_EPOCHS, start_offset, partition_log.local_start_offset)
 
     async def replace_log(self, replica: Replica, copy: Log, is_wanted: Callable[[], bool]) -> bool:
-        """Hosts a synced log from `LogDirectories.begin_copy` in place of a follower's, unless that is no longer
-        wanted. Changes of the metadata wait meanwhile. The old log becomes a stray one."""
+        """Replaces a follower's log with `copy`, a synced log from `LogDirectories.begin_copy`. Returns False if the
+        copy is no longer wanted or has failed. Metadata changes wait meanwhile. The old log is kept as a stray log.
+        """
         manager = self._manager
         name = replica.topic_partition
         async with self._lock:
@@ -531,7 +536,9 @@ class ReplicaPublisher:
     # Deleted and stray logs.
 
     def _is_side_of_difference(self, name: TopicPartition, topic_id: Uuid) -> bool:
-        """Whether a replica that the metadata has removed may have records that the operator still wants."""
+        """Whether a replica that was reassigned away differs from another replica, so that its log must be kept. It may
+        have records that the operator still wants.
+        """
         manager, key = self._manager, (topic_id, name.partition)
         replica = manager.find_by_id(*key)
         if replica is not None and replica.discardable_epoch == replica.state.leader_epoch:

@@ -37,27 +37,33 @@ class RemoteRecords(NamedTuple):
 
 
 class ComparedCopies(NamedTuple):
-    """The offsets at which remote segments have other records than the local log, and those where that is unknown."""
+    """The result of comparing remote segments with the local log: the offset ranges that differ, and the ranges that
+    could not be checked.
+    """
 
     wrong: list[range]
     unchecked: list[range]
 
 
 class RemoteReader(Protocol):
-    """Its coroutines raise ApiError. A failure of the object store is KAFKA_STORAGE_ERROR, which clients retry."""
+    """Reads records and looks up offsets in remote storage. The coroutines raise ApiError. A failure of the object
+    store is KAFKA_STORAGE_ERROR, which clients retry.
+    """
 
     async def read(self, replica: Replica, offset: int, max_bytes: int, *, is_read_committed: bool) -> RemoteRecords:
         """Reads from the batch that has the offset, up to the high watermark or the last stable offset."""
         ...
 
     async def offset_for_timestamp(self, replica: Replica, timestamp: int) -> TimestampAndOffset | None:
-        """Searches the whole log, remote and local."""
+        """Finds the first record at or after the timestamp, in both the remote and the local part of the log."""
         ...
 
     async def offset_of_max_timestamp(self, replica: Replica) -> TimestampAndOffset | None: ...
 
     def tiered_end_offset(self, replica: Replica) -> int | None:
-        """Returns the first offset that is not copied, or None if nothing is. Raises ApiError while that is unknown."""
+        """Returns the first offset that is not in remote storage yet, or None if nothing has been uploaded. Raises
+        ApiError while that is unknown.
+        """
         ...
 
 
@@ -86,11 +92,13 @@ class RemoteStatus(Protocol):
         ...
 
     def describe(self, replica: Replica) -> TieredPartition | None:
-        """Returns None unless the replica is the leader of a tiered partition."""
+        """Returns the tiering status of the partition, or None unless the replica is the leader of a tiered
+        partition.
+        """
         ...
 
     async def verify(self, replica: Replica, offset: int) -> VerifiedPart:
-        """Checks the objects of some segments from the offset on. Raises ApiError."""
+        """Verifies the remote objects of a limited number of segments, starting at the offset. Raises ApiError."""
         ...
 
 

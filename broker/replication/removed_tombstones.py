@@ -42,9 +42,13 @@ _Key = tuple[Uuid, int]
 class _Removal(msgspec.Struct, frozen=True, array_like=True, gc=False):
     end_offset: int
     leader_epoch: int
-    """The partition's epoch at that time. An unclean election may give the same offsets to records of a later one."""
+    """The partition's leader epoch when the tombstones were removed. An unclean election may give the same offsets to
+    records of a later one.
+    """
     is_copied: bool
-    """Whether the log is being copied from one that already lacked them, so that no prefix of it needs them."""
+    """Whether the log is still being copied from a leader that had already removed the tombstones. Such a copy may end
+    below `end_offset` without being outdated.
+    """
 
 
 def _key(replica: Replica) -> _Key:
@@ -52,7 +56,9 @@ def _key(replica: Replica) -> _Key:
 
 
 class RemovedTombstones:
-    """One file covers all log directories, so that a log can move between them."""
+    """Stores for each log the offset up to which tombstones were removed. One file covers all log directories, so that
+    a log can move between them.
+    """
 
     def __init__(self, environment: Environment, directory: str, image: Callable[[], MetadataImage]) -> None:
         self._files = environment.files
@@ -64,7 +70,9 @@ class RemovedTombstones:
         self._stored: dict[_Key, _Removal] = {}
         self._lock = asyncio.Lock()
         self.outdated: dict[Replica, int] = {}
-        """The followers that have to copy their logs again, each with the leader epoch in which it learned that."""
+        """The followers that must copy their logs again because they missed removed tombstones, each with the leader
+        epoch in which that was detected.
+        """
 
     def end_offset(self, replica: Replica) -> int:
         """Returns the offset after the last removed tombstone or marker; 0 if none is known."""
@@ -75,28 +83,34 @@ class RemovedTombstones:
         return removal.end_offset if epoch_end < 0 else min(removal.end_offset, epoch_end)
 
     async def record_compaction(self, replica: Replica, end_offset: int) -> None:
-        """Returns once the offset is on disk. Raises StorageError."""
+        """Durably records that compaction removes tombstones below `end_offset`. Raises StorageError."""
         if end_offset > self.end_offset(replica):
             self._removals[_key(replica)] = _Removal(end_offset, replica.state.leader_epoch, is_copied=False)
         await self._store()
 
     def record_copy(self, replica: Replica, end_offset: int) -> None:
-        """Takes over the leader's offset. If a crash comes before `store_changes`, the log may be copied once more."""
+        """Adopts the leader's offset of removed tombstones, for a log that is copied from scratch. If the node crashes
+        before `store_changes`, the log may be copied once more.
+        """
         self._removals[_key(replica)] = _Removal(end_offset, replica.state.leader_epoch, is_copied=True)
 
     def finish_copies(self, replicas: Mapping[_Key, Replica]) -> None:
-        """Ends the exception for logs that are synced up to the offset. One that is shorter later has gone back."""
+        """Marks a copy as finished once its log is synced up to the offset of removed tombstones. If the log is shorter
+        later, it has lost records and counts as outdated.
+        """
         for key, each in self._removals.items():
             if each.is_copied and key in replicas and replicas[key].log.recovery_point >= each.end_offset:
                 self._removals[key] = msgspec.structs.replace(each, is_copied=False)
 
     def forget_deleted_topics(self) -> None:
-        """Call this only once the metadata has caught up."""
+        """Drops the entries of topics that no longer exist. Call this only once the metadata has caught up."""
         topics = self._image().topics.by_id
         self._removals = {key: each for key, each in self._removals.items() if key[0] in topics}
 
     def admit_records(self, replica: Replica, leaders_end_offset: int) -> bool:
-        """Returns whether a follower whose log ends below the leader's offset may append. If not, it is `outdated`."""
+        """Returns whether a follower may append although its log ends below the leader's offset of removed tombstones.
+        If not, the follower is added to `outdated`.
+        """
         if replica.log.is_empty:
             self.record_copy(replica, leaders_end_offset)
         own = self._removals.get(_key(replica))
@@ -121,7 +135,9 @@ class RemovedTombstones:
         self._stored = dict(self._removals)
 
     async def store_changes(self) -> None:
-        """Call this periodically. The next call repeats a failed write, and the logs report the disk's trouble."""
+        """Writes changed entries to disk; call this periodically. A failed write is ignored, because the next call
+        repeats it and the partition logs report disk failures themselves.
+        """
         with suppress(StorageError):
             await self._store()
 

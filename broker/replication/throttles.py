@@ -38,8 +38,10 @@ class SampledRate(WindowedSum):
         return self.total / max(self.elapsed(now_s), self._window)
 
     def until_below(self, bound: float, now_s: float) -> float:
-        """Returns for how many seconds the rate stays above `bound` if nothing is recorded meanwhile; 0 if it is not
-        above it now, else a millisecond at least. The oldest sample may be the first to go."""
+        """Returns the seconds until the rate may drop below `bound`, if nothing more is recorded. The result is 0 if
+        the rate is within the bound now, and otherwise at least a millisecond. It is never later than the expiry of the
+        oldest sample.
+        """
         if self.of(now_s) <= bound:
             return 0.0
         wait_s = self.until_oldest_goes(now_s)
@@ -49,7 +51,7 @@ class SampledRate(WindowedSum):
 
 
 class ReplicationQuota:
-    """A quota for one direction: how much may be moved, and of which partitions it counts."""
+    """A replication quota for one direction: a limit in bytes per second, and the partitions that it applies to."""
 
     def __init__(self, clock: Clock, samples: int, window_s: float) -> None:
         self._clock = clock
@@ -89,7 +91,7 @@ class ReplicationQuota:
 
     @property
     def wait_s(self) -> float:
-        """For how many seconds nothing more should be moved; 0 if it may be now."""
+        """The seconds to wait before the quota allows more bytes, or 0 if it allows them now."""
         return 0.0 if self.bound is None else self._rate.until_below(self.bound, self._clock.monotonic())
 
     @property
@@ -136,7 +138,7 @@ class ReplicationQuotas:
 
 
 def throttled_partitions(text: str, broker_id: int) -> frozenset[int] | None:
-    """Returns this broker's partitions of a list of `partition:broker`; ALL for `*`."""
+    """Returns the broker's partitions from a list of throttled replicas (`partition:broker,...`), or ALL for `*`."""
     if text == "*":
         return ALL
     pairs = (entry.strip().split(":") for entry in text.split(","))

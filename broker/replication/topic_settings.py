@@ -23,7 +23,7 @@ from storage.log_config import LogConfig
 from storage.validation import CREATE_TIME, LOG_APPEND_TIME, ValidationRules
 
 DECOMPRESSED_ON_LOOP_BYTES_MAX: Final = 4 * 1024 * 1024
-"""A batch that grows beyond this is checked off the event loop."""
+"""The most bytes that a batch is decompressed to on the event loop. A larger batch is validated off the loop."""
 
 _PAUSED_KEYS: Final = KEEPING_VALUES.keys() - {"cleanup.policy", "remote.storage.enable"}
 _CODECS: Final = {
@@ -44,16 +44,19 @@ class TopicSettings(msgspec.Struct, frozen=True, kw_only=True):
     log_config: LogConfig
     rules: ValidationRules
     rules_on_loop: ValidationRules
-    """The same as `rules`, but with a limit on decompression that costs a few milliseconds at most."""
+    """The validation rules for use on the event loop: `rules` with a decompression limit that costs a few milliseconds.
+    """
     min_insync_replicas: int
     is_synced: bool
-    """Whether flush.messages is 1. Then nothing counts before it is on disk."""
+    """Whether flush.messages is 1, so that records are acknowledged and committed only after they are synced."""
     restore_epoch: int = 0
     """The first leader epoch after a restore that may have lost records; 0 if there was none."""
 
 
 def effective_overrides(topic: str, overrides: Mapping[str, str]) -> Mapping[str, str]:
-    """Returns the topic's overrides, with the ones that the broker's own topics need."""
+    """Returns the topic's configuration overrides, plus the settings that the broker enforces for its internal
+    topics.
+    """
     if topic == REMOTE_LOG_METADATA_TOPIC:
         # A local segment is deleted once the record of its copy is committed, so no power failure may lose that record.
         required = {"flush.messages": "1", "remote.storage.enable": "false"}
@@ -80,8 +83,7 @@ def always_synced_topics(config: NodeConfig, image: MetadataImage) -> set[str]:
 
 
 def topic_settings(layers: ConfigLayers, overrides: Mapping[str, str]) -> TopicSettings:
-    """Resolves the settings of a topic that sets `overrides`, and leaves all else as the node's configuration has
-    it."""
+    """Resolves a topic's settings from its `overrides`, with the node's configuration for all other keys."""
     values = layers.topic_values(overrides)
     if layers.effective.barnabas_retention_paused or layers.effective.barnabas_read_only:
         values |= {name: KEEPING_VALUES[name] for name in _PAUSED_KEYS}

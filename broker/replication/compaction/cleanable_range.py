@@ -27,20 +27,22 @@ class SegmentSummary(NamedTuple):
     base_offset: int
     size: int
     first_timestamp: int = -1
-    """The largest timestamp of its first batch; -1 if it has none. It matters only to max.compaction.lag.ms."""
+    """The largest timestamp in the segment's first batch, or -1 if it has none. It matters only to
+    max.compaction.lag.ms.
+    """
     largest_timestamp: int = -1
-    """It matters only to min.compaction.lag.ms."""
+    """The largest timestamp in the segment. Only min.compaction.lag.ms needs it."""
 
 
 class LogSummary(NamedTuple):
     segments: Sequence[SegmentSummary]
-    """All of them; the last is the active one."""
+    """All segments of the log, oldest first. The last is the active segment."""
     log_start_offset: int
     log_end_offset: int
     last_stable_offset: int
     recovery_point: int
     first_dirty_offset: int | None
-    """From the cleaner checkpoint; None if the log was never compacted."""
+    """The first offset that is not compacted yet, from the cleaner checkpoint. None if the log was never compacted."""
     min_compaction_lag_ms: int
     max_compaction_lag_ms: int
     min_cleanable_dirty_ratio: float
@@ -92,5 +94,5 @@ def cleanable(log: LogSummary, now_ms: int) -> CleanableRange:
 
 
 def _floor(segments: Sequence[SegmentSummary], offset: int) -> int:
-    """Returns the number of the segment that may hold the offset."""
+    """Returns the index of the segment that may hold the offset."""
     return max(bisect_right(segments, offset, key=_BASE_OFFSET) - 1, 0)

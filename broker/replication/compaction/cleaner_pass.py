@@ -67,8 +67,11 @@ class CleanerPass:
         self._lane = manager.executor.lane(f"{self._log.log_dir}:compaction")
 
     def give_up(self, *, for_good: bool = False) -> None:
-        """Aborts the pass. A swap in progress completes, even if it must wait for disk space. If the log is about to
-        close, `Log.close` or the next start completes it instead."""
+        """Aborts the pass. A segment swap that is in progress still completes, even if it must wait for disk space.
+
+        Pass `for_good` if the log is about to close. The swap then does not wait, and `Log.close` or the next start
+        completes it.
+        """
         self._is_last |= for_good
         if not self.is_given_up:
             self._given_up.set_result(None)
@@ -110,7 +113,9 @@ class CleanerPass:
         return result
 
     def _claim_segments(self) -> list[Segment]:
-        """Protects the segments from retention until the pass ends. Returns none if the pass is no longer needed."""
+        """Returns the segments to compact, and protects them from retention until the pass ends. Returns an empty list
+        if the pass is no longer needed or another task has claimed the segments.
+        """
         if not self._is_wanted or self._log.segments_owner is not None:
             return []
         self._log.claim_segments(self)
@@ -147,7 +152,9 @@ class CleanerPass:
         return result
 
     async def _next_report(self) -> Replacement | CompactionResult | None:
-        """Returns None if the pass was aborted."""
+        """Waits for the compactor's next report: a finished segment or the final result. None if the pass is
+        aborted.
+        """
         report = asyncio.ensure_future(self.compactor.report())
         try:
             while self._is_wanted:

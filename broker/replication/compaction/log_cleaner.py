@@ -60,7 +60,7 @@ LONGEST_PAUSE_S: Final = 3600.0
 MAP_BYTES_MAX: Final = 2**31 - 1
 """The largest map of one compactor, as in Kafka."""
 IO_BUFFER_BYTES_MIN: Final = 16 * 1024
-"""For each of the read and write buffers. With less, every batch would need its own read."""
+"""The minimum size of the read buffer and of the write buffer. With less, every batch would need its own read."""
 
 
 class CleanerStats:
@@ -168,12 +168,14 @@ class _Inspection:
         )
 
     def roll_inspected_segment(self, log: Log, now_ms: int) -> None:
-        """A write may have rolled it meanwhile, and the new segment is not due."""
+        """Rolls the active segment, unless a write has already rolled it since the inspection."""
         if log.active is self._segments[-1]:
             log.roll(now_ms)
 
     def is_still_there(self, log: Log) -> bool:
-        """Whether the log still has all that a pass would read. It may have grown meanwhile, as busy ones do."""
+        """Whether the inspected segments that a pass would read are unchanged. Later appends to the log do not
+        matter.
+        """
         end_offset = self.cleanable.end_offset
         count = bisect_left(self._segments, end_offset, key=attrgetter("base_offset"))
         return (
@@ -216,7 +218,7 @@ class LogCleaner:
         self._tasks: set[asyncio.Task[None]] = set()
         self._failures: dict[Replica, _CleanerFailure] = {}
         self._idle: list[tuple[Compactor, float]] = []
-        """Compactors without a pass, and since when."""
+        """The compactors that are not running a pass, each with the time when it became idle."""
         self._compactor_failure: _CleanerFailure | None = None
         """Why no compactor can be started, if that is the case."""
         self._tombstones = KeptTombstones(manager)
@@ -263,13 +265,13 @@ class LogCleaner:
 
     @property
     def uncleanable(self) -> dict[Replica, CleanableRange | None]:
-        """The logs with which the last pass has failed."""
+        """The logs whose last compaction pass failed, each with its cleanable range if that is known."""
         known = {replica: self._found.get(replica) for replica in self._failures}
         return {replica: None if found is None else found.cleanable for replica, found in known.items()}
 
     @property
     def causes(self) -> dict[Replica, str]:
-        """Why the last pass has failed with these logs."""
+        """The error message for each log whose last compaction pass failed."""
         return {replica: failure.cause for replica, failure in self._failures.items()}
 
     @property
@@ -347,7 +349,7 @@ class LogCleaner:
         return failure is None or self._clock.monotonic() >= failure.until_s
 
     async def _refresh_inspections(self, now_ms: int) -> None:
-        """Refreshes outdated inspections."""
+        """Inspects each compacted log again if its cached inspection is outdated."""
         known: dict[Replica, _Inspection] = {}
         changed: list[Replica] = []
         slicer = TimeSlicer(self._clock)

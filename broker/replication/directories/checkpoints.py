@@ -24,8 +24,12 @@ class CheckpointWriter:
         """The directories with a write in progress, each with the future of the next write, if one is requested."""
 
     def write(self, log_dir: str, logs: Iterable[Log] = ()) -> Done:
-        """Writes the directory's checkpoints. The future is done when they reflect the current state of `logs` and name
-        no deleted log, or when the directory has failed or is full (`is_checkpoint_due`)."""
+        """Writes the directory's checkpoint files.
+
+        The future completes when the files reflect the current state of `logs` and list no deleted log. It also
+        completes if the directory has failed or is full; `is_checkpoint_due` then shows that the write is still
+        missing.
+        """
         for log in logs:
             self._directories.note(log)
         if log_dir not in self._next:

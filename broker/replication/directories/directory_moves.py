@@ -46,7 +46,9 @@ COPIES_PER_ROUND: Final = 16
 LAST_BYTES_MAX: Final = 2 * 1024 * 1024
 """The most bytes copied while appends are paused, which takes a few milliseconds."""
 PREFERRED_MAX: Final = 10_000
-"""How many partitions that are not here yet have their directory remembered. Beyond that the oldest are forgotten."""
+"""The maximum number of partitions whose requested log directory is remembered until they are created on this broker.
+Beyond this limit, the oldest requests are forgotten.
+"""
 RETRY_S: Final = 1.0
 
 AssignDirectory = Callable[[Uuid, int, Uuid], None]
@@ -102,7 +104,7 @@ class DirectoryMoves:
         self._directories = manager.directories
         self._moves: dict[TopicPartition, _Move] = {}
         self._tasks: set[asyncio.Task[None]] = set()
-        """The tasks of all moves, also of those that were given up and are not cleaned up yet."""
+        """The tasks of all moves, including cancelled moves that are still cleaning up."""
         self._preferred: dict[TopicPartition, str] = {}
         self._is_stopping = False
         self.assign_directory: AssignDirectory = lambda topic_id, partition, directory_id: None
@@ -158,7 +160,7 @@ class DirectoryMoves:
             del self._preferred[next(iter(self._preferred))]
 
     def take_preferred(self, topic_partition: TopicPartition) -> str | None:
-        """Returns the directory that was asked for, for a partition that is about to be made here."""
+        """Returns and forgets the log directory that was requested for a partition before it existed on this broker."""
         return self._preferred.pop(topic_partition, None)
 
     # Starting.
@@ -470,7 +472,7 @@ def _has_diverged(current: Log, future: Log) -> bool:
 
 
 def _copy(current: Log, future: Log, leader_epoch: int, now_ms: int, max_bytes: int) -> int:
-    """Copies whole batches. Returns how many bytes there were."""
+    """Copies whole batches from the current log to the future log, and returns the number of bytes copied."""
     if future.log_end_offset == 0 and current.is_remote(current.log_start_offset):
         future.restart_after_remote(current.remote_prefix(), now_ms)
     end_offset = current.log_end_offset

@@ -33,9 +33,11 @@ if TYPE_CHECKING:
 DISK_FULL_RETRY_S: Final = 1.0
 SYNC_THREADS: Final = 16
 THREAD_SHARE_S: Final = 0.002
-"""A round gets one thread for each such time that its syncs would take one after another."""
+"""The sync time per thread: a flush round uses one thread for each such interval of expected sync time."""
 SLOW_SYNC_S: Final = 0.001
-"""From this duration on, rounds overlap. With faster syncs, smaller rounds would cost more CPU time than they save."""
+"""The sync duration from which flush rounds may overlap. With faster syncs, smaller rounds would cost more CPU time
+than they save.
+"""
 CATCHING_UP_AT_ONCE: Final = SYNC_THREADS
 
 _Flush = tuple["Replica", FlushJob]
@@ -48,7 +50,7 @@ class _DirectoryQueue:
         self.path = path
         self.waiting: dict[Replica, int | None] = {}
         self.catching_up: dict[Replica, int | None] = {}
-        """The followers that wait for a round of their own."""
+        """The followers that are catching up and wait for a flush. They are flushed in separate, small rounds."""
         self.is_catch_up_running = False
         self.is_scheduled = False
         self.running_calls = 0
@@ -130,7 +132,9 @@ class Flusher:
             call.add_done_callback(lambda _: None if call.cancelled() else self._begin_catch_up_round(queue))
 
     def _begin_flush(self, queue: _DirectoryQueue, replica: Replica, up_to: int | None) -> FlushJob | None:
-        """Returns None if the log needs no flush, or gets it later."""
+        """Starts flushing the replica's log, and returns the job. None if no flush is needed or the flush is
+        postponed.
+        """
         log = replica.log
         if log.failure is not None or replica.is_stopped:
             return None
@@ -145,7 +149,9 @@ class Flusher:
         return None
 
     def _flush_alone(self, replica: Replica, up_to: int | None) -> None:
-        """A busy log in a slow directory is idle only between two writes, so it cannot wait for a round."""
+        """Flushes one log immediately, outside a flush round. A busy log in a slow directory is idle only between two
+        writes, so it cannot wait for a round.
+        """
         log = replica.log
         if log.failure is not None or replica.is_stopped:
             return
@@ -157,7 +163,7 @@ class Flusher:
     def _start(
         self, lane: Executor, groups: list[list[_Flush]], queue: _DirectoryQueue | None
     ) -> asyncio.Future[list[_Result]]:
-        """Each group gets a thread."""
+        """Starts the flushes on the executor, with one thread for each group."""
         if queue is not None:
             queue.running_calls += 1
         synced_parents: set[str] = set()

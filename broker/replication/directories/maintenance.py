@@ -28,11 +28,15 @@ from storage.log import Log
 SLICE: Final = 128
 CHECKPOINT_SLICE: Final = 128
 SCAN_SLICE: Final = 1024
-"""For work that only reads a few values of each replica."""
+"""The number of replicas per loop iteration, for jobs that only read a few values of each replica."""
 UNSYNCED_BYTES_MAX: Final = 64 << 20
-"""What a log directory may keep unsynced across `SYNC_INTERVAL_S`. Recovery has to write those bytes again."""
+"""The most unsynced bytes that a log directory may keep after a periodic sync (`SYNC_INTERVAL_S`). The limit exists
+because recovery has to write those bytes again.
+"""
 SYNC_INTERVAL_S: Final = 60.0
-"""Linux writes pages back after 30 seconds anyway, so these syncs add little work for the disk."""
+"""The interval between periodic syncs of the logs with the most unsynced bytes. Linux writes pages back after 30
+seconds anyway, so these syncs add little work for the disk.
+"""
 FLUSH_CHECK_S: Final = 1.0
 REMOVAL_CHECK_S: Final = 5.0
 FULL_DISK_CHECK_S: Final = 1.0
@@ -76,8 +80,9 @@ class LogMaintenance:
         jobs.start("expiry of producers", interval_ms / 1000, self.expire_producers)
 
     async def checkpoint_high_watermarks(self) -> None:
-        """Writes one file for each directory, unless it would say the same as before. This is also called when the logs
-        are closed."""
+        """Writes the high watermark checkpoint of each log directory, unless it is unchanged. This is also called when
+        the logs are closed.
+        """
         marks: dict[str, dict[TopicPartition, int]] = {directory.path: {} for directory in self._directories.online}
         for part in slices(list(self._manager), SCAN_SLICE):
             for replica in part:
@@ -184,7 +189,9 @@ class LogMaintenance:
         await check_kept_folders(self._directories, self._manager.safeguards, self._executor.lane(REMOVAL_LANE))
 
     def _by_directory(self) -> Iterator[tuple[str, list[Replica]]]:
-        """Yields the replicas that exist at the beginning, in slices that are each in one directory."""
+        """Yields the running replicas in small groups, each with the log directory that its replicas share. Replicas
+        that are added during the iteration are left out.
+        """
         for some in slices(list(self._manager), SCAN_SLICE):
             for path, replicas in group_by(some, lambda replica: replica.log.log_dir).items():
                 for part in slices(replicas, SLICE):

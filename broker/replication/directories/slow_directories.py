@@ -26,16 +26,20 @@ SLOW_WRITE_S: Final = 0.02
 SUSPECT_FOR_S: Final = 30.0
 SLOW_FOR_FACTOR: Final = 10
 SLOW_FOR_S: Final = 5.0
-"""Each slow write keeps its directory slow for SLOW_FOR_FACTOR times its duration more, up to this time ahead. A small
-write costs three times the CPU time on the thread, so one brief stall must not cause seconds of that."""
+"""The longest time for which a log directory counts as slow after its last slow write.
+
+Each slow write extends that time by SLOW_FOR_FACTOR times its own duration, up to this limit. A small write costs three
+times the CPU time on the directory's thread, so one brief stall must not cause seconds of that.
+"""
 WAITS_SAMPLE_S: Final = 0.001
-"""How long a reading of the loop's waits is reused. It takes longer than a small write, and the error is at most
-this."""
+"""How long a reading of the event loop thread's wait counters is reused. Reading them takes longer than a small write,
+and reuse adds at most this much error.
+"""
 STRETCH_S: Final = 0.005
 """How long the thread works before it reports results to the event loop."""
 
 ReadWaits: TypeAlias = Callable[[], ThreadWaits]
-"""Returns the counters of the calling thread."""
+"""A function that returns the wait counters of the calling thread."""
 
 
 def _waited_for_disk(took_s: float, before: ThreadWaits, after: ThreadWaits) -> bool:
@@ -58,7 +62,9 @@ class SlowDirectories:
         self._sampled_s = -math.inf
         self._waits: ThreadWaits | None = None
         self.suspects: dict[str, float] = {}
-        """Until when each directory is suspect. `slow` has the same for slow ones."""
+        """The directories with a recent long write, each with the time when it stops being suspect. `slow` holds the
+        same expiry times for the directories that count as slow.
+        """
         self.slow: dict[str, float] = {}
 
     def time_write(self, log_dir: str, write: Callable[[], T]) -> T:
@@ -70,8 +76,9 @@ class SlowDirectories:
             self.after_write(log_dir, before)
 
     def before_write(self, log_dir: str) -> tuple[float, ThreadWaits | None]:
-        """Returns the state for `after_write` on the same thread: the time, and the thread's waits so far, if they are
-        needed."""
+        """Starts timing a write. Pass the result to `after_write` on the same thread. It holds the current time and, if
+        the directory is suspect, the thread's wait counters.
+        """
         before_s = self._clock.monotonic()
         if not (self.suspects and _is_until(self.suspects, log_dir, before_s)):
             return before_s, None
@@ -95,7 +102,9 @@ class SlowDirectories:
         self.suspects[log_dir] = now_s + SUSPECT_FOR_S
 
     def is_slow(self, log_dir: str) -> bool:
-        """Also drops the other expired entries, because any entry turns the fast path for Produce off."""
+        """Whether the log directory currently counts as slow. This also drops the expired entries of other directories,
+        because any entry turns the fast path for Produce off.
+        """
         now_s = self._clock.monotonic()
         return log_dir in [each for each in list(self.slow) if _is_until(self.slow, each, now_s)]
 
@@ -123,7 +132,7 @@ class _Work(NamedTuple):
 
 
 class DirectoryThread:
-    """Does work on the logs of one directory, in the order in which it comes."""
+    """Runs work on the logs of one log directory off the event loop, in the order of submission."""
 
     def __init__(
         self,

@@ -28,7 +28,7 @@ WRITES_AT_ONCE: Final = 64
 class AppendResult(NamedTuple):
     info: AppendInfo
     leader_epoch: int
-    """The epoch in which the batch was appended. When this is read, the replica may lead in another one, or no more."""
+    """The leader epoch in which the batch was appended. The replica may have a newer epoch or role by now."""
 
 
 @dataclass(slots=True, eq=False, repr=False)
@@ -131,7 +131,7 @@ class WriteQueue:
             self._replica.advance_high_watermark()  # A follower's fetch would have moved it meanwhile.
 
     def _start_next(self) -> None:
-        """Passes the log on: first to work that waits for an idle log, then to the queued writes."""
+        """Gives the log to its next user: first to deferred work (`when_idle`), then to the queued writes."""
         while self._deferred and not self.is_writing:
             self._deferred.popleft()()
         if self._replica.is_stopped:

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from broker.replication.replica import Replica
 
 _Sync = tuple["Replica", FlushJob, DiskFile, DiskTimer, str, float]
-"""The last two are the log directory and the start time."""
+"""A running sync: the replica, its flush job, the file, the disk's timer, the log directory and the start time."""
 
 
 class SyncFastPath:
@@ -31,7 +31,9 @@ class SyncFastPath:
         threads_max: int,
         on_result: Callable[[Replica, FlushJob, Exception | None, float], None],
     ) -> None:
-        """`on_result` gets the job's error, and its duration with the wait for a thread."""
+        """Creates the fast path. `on_result` is called after each sync with the replica, the job, the error if any, and
+        the duration including the wait for a thread.
+        """
         self._is_enabled = HAS_SYNC_POOL and isinstance(executor, ThreadExecutor)  # A simulation has no threads.
         self._threads_max = threads_max
         self._monotonic = clock.monotonic
@@ -39,7 +41,9 @@ class SyncFastPath:
         self._pools: dict[DiskTimer, SyncPool[_Sync]] = {}
 
     def try_start(self, replica: Replica, job: FlushJob) -> bool:
-        """Returns False, without any effect, if the job needs the general path."""
+        """Starts the flush on the fast path if possible. Returns False, without any effect, if it needs the general
+        path.
+        """
         parts = unwrap_timed_file(job.only_file()) if self._is_enabled else None
         if parts is None:
             return False

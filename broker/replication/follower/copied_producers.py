@@ -33,7 +33,9 @@ from storage.producer_state import ProducerState
 logger = logging.getLogger(__name__)
 
 PRODUCERS_PER_CHECK: Final = 50_000
-"""A long copy also asks each time that the log has gained this many producers, which limits their memory."""
+"""The number of new producers after which a follower checks its producers with the leader during a long copy. This
+limits the memory that expired producers use.
+"""
 PARTITIONS_PER_REQUEST: Final = 100
 
 _Result: TypeAlias = DescribeProducersResponse.PartitionResponse
@@ -44,26 +46,31 @@ class CopyProgress:
     """When a follower next asks about the producers of one log."""
 
     end_offset: int | None = None
-    """It asks when the log reaches this offset."""
+    """The log end offset at which the follower next asks the leader. None if no request is planned."""
     producer_count: int = 0
-    """The number of producers after it has last asked."""
+    """The number of producers that the log had after the last request to the leader."""
     leader_epoch: int = -1
-    """That of the last append."""
+    """The leader epoch of the follower's last append."""
 
 
 class CopiedProducers:
     """Asks one leader about its producers, on the connection of a fetcher."""
 
     def __init__(self, host: FollowerHost, progress: MutableMapping[ProducerState, CopyProgress]) -> None:
-        """All fetchers share `progress`, because a replica changes its fetcher during a copy."""
+        """Creates the helper for one fetcher. All fetchers share `progress`, because a replica changes its fetcher
+        during a copy.
+        """
         self._host = host
         self._progress = progress
         self._is_refused = False
         self.due: dict[Replica, int] = {}
-        """The replicas to ask about, each with the leader epoch of its last append."""
+        """The replicas whose producers must be checked with the leader, each with the leader epoch of its last append.
+        """
 
     def on_append(self, replica: Replica, first_offset: int, high_watermark: int, leader_epoch: int) -> None:
-        """`first_offset` is where the log ended before, and `high_watermark` is the leader's."""
+        """Marks the replica as due for a check of its producers, if this append calls for one. `first_offset` is the
+        log end offset before the append, and `high_watermark` is the leader's.
+        """
         log, state = replica.log, replica.log.producer_state
         # A follower that returns copies only recent producers, unless compaction has overtaken it.
         is_old = first_offset < high_watermark and (
@@ -89,7 +96,7 @@ class CopiedProducers:
             self.due[replica] = leader_epoch
 
     async def compare_with_leader(self, connection: LeaderConnection) -> None:
-        """Asks about the replicas that are due. Raises OSError.
+        """Sends DescribeProducers for the replicas that are due, and updates their producer state. Raises OSError.
 
         Nothing may be appended meanwhile, because the response would lack its producers.
         """
@@ -136,7 +143,7 @@ class CopiedProducers:
     async def _describe(
         self, connection: LeaderConnection, names: Sequence[TopicPartition]
     ) -> dict[TopicPartition, _Result]:
-        """Returns the results of the partitions for which the leader has reported no error."""
+        """Sends DescribeProducers for the partitions, and returns the results that have no error."""
         topics = [
             DescribeProducersRequest.TopicRequest(name=topic, partition_indexes=[each.partition for each in of_topic])
             for topic, of_topic in group_by(names, lambda name: name.topic).items()

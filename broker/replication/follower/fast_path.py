@@ -20,11 +20,15 @@ from broker.replication.throttles import ReplicationQuota
 from protocol.messages.fetch import FetchRequest, FetchResponse
 
 RUN_S: Final = 0.5
-"""After this time at most, the task takes a response, and updates the address, the broker epoch and the wait."""
+"""The longest time that the fast path runs without the fetcher's task. The task then handles a response, and refreshes
+the leader's address, the broker epoch and the fetch's maximum wait.
+"""
 CALLBACK_S: Final = 0.005
-"""The task appends the rest of a response that takes longer, in time slices."""
+"""The longest time spent on appending a response in the socket's callback. The fetcher's task appends the rest, in time
+slices.
+"""
 SYNC_WAIT_MS: Final = 100
-"""The task waits for a sync that takes longer."""
+"""How long the fast path waits for a sync before it leaves the wait to the fetcher's task."""
 
 
 class FastFetchLoop:
@@ -42,14 +46,17 @@ class FastFetchLoop:
         self._slow = slow
         self._quota = quota
         self._sync_deadlines: Deadlines = {}
-        """Has this loop while it waits for a sync."""
+        """The timeout entries that contain this fetch loop while it waits for a sync."""
         self._advanced: list[FetchState] = []
         self.fetches = 0
-        """The number of requests after the first of each run."""
+        """The number of fetches that the fast path has sent itself. The first fetch of each run is not counted here."""
 
     def start(self, connection: LeaderConnection, request: FetchRequest) -> asyncio.Future[FetchResponse | None] | None:
-        """Sends an incremental fetch, unless the connection is not open. The future has the response that is left for
-        the caller, or None if the caller is to send the next request."""
+        """Starts the fast path by sending an incremental fetch. Returns None if the connection is not open.
+
+        The future completes when the fast path ends: with a response that the caller must handle, or with None if the
+        caller only has to send the next request.
+        """
         if not connection.send_now(request, self._on_response):
             return None
         self._connection, self._request = connection, request
@@ -119,7 +126,7 @@ class FastFetchLoop:
             self._ended.set_result(None)
 
     def on_synced(self) -> bool:
-        """Fetches again if this was the last sync. Returns whether the loop was waiting for one."""
+        """Sends the next fetch if all pending syncs have finished. Returns whether the loop was waiting for a sync."""
         if self not in self._sync_deadlines:
             return False
         if not (self._machine.is_syncing or self._ended.done()):

@@ -16,19 +16,22 @@ QUICK_SYNC_S: Final = 0.05
 
 class FetchSizes:
     def __init__(self, in_sync_bytes: int, backlog_bytes_max: int, is_throttled: Callable[[str], bool]) -> None:
-        """`is_throttled` says whether a topic has throttled replicas on any broker."""
+        """Sets the size limits. `is_throttled` says whether a topic has throttled replicas on any broker."""
         self.in_sync_bytes = in_sync_bytes
         self._backlog_bytes = in_sync_bytes
         self._backlog_bytes_max = backlog_bytes_max
         self._is_throttled = is_throttled
 
     def first_bytes(self, partitions: int) -> int:
-        """For a replica outside the ISR, until a response shows whether it has a backlog. Producers wait behind that
-        response, so all such partitions share a small size."""
+        """Returns the fetch size for a replica outside the ISR, until a response shows whether it has a backlog.
+        Producers wait behind that response, so all `partitions` in this state share a small size.
+        """
         return max(min(FIRST_FETCH_BYTES // partitions, self.in_sync_bytes), 1)
 
     def backlog_bytes(self, topic: str, partitions: int) -> int:
-        """That many partitions share a fetch, so that a short backlog does not wait long for its turn."""
+        """Returns the fetch size for a replica with a backlog. The total is divided among `partitions` replicas, so
+        that a short backlog does not wait long for its turn.
+        """
         # A quota is charged after the read, and forgets it within seconds. So large reads would exceed a low rate.
         return (
             self.in_sync_bytes

@@ -22,9 +22,9 @@ class FetchSettings(NamedTuple):
     wait_max_ms: int
     min_bytes: int
     max_bytes: int
-    """How much of one partition a response may hold."""
+    """The maximum bytes per partition in a fetch response."""
     backlog_max_bytes: int
-    """The same for a replica with a backlog."""
+    """The maximum bytes per partition in a fetch response, for a replica with a backlog."""
     response_max_bytes: int
     backoff_max_s: float
 
@@ -32,7 +32,7 @@ class FetchSettings(NamedTuple):
 class FetcherId(NamedTuple):
     leader_id: int
     number: int
-    """Below num.replica.fetchers."""
+    """The index of the fetcher among those for this leader, from 0 to num.replica.fetchers - 1."""
     is_for_backlogs: bool = False
 
     @property
@@ -44,7 +44,9 @@ class LeaderConnection(Protocol):
     """A connection to a leader that is made when it is needed, such as `network.peer.Peer`."""
 
     async def send(self, request: Message, *, timeout_s: float | None = None) -> Message:
-        """Returns the response. Raises OSError if there is none. The timeout limits only silence."""
+        """Sends the request and returns the response. Raises OSError if none arrives. The timeout applies to periods
+        without incoming data, not to the whole transfer.
+        """
         ...
 
     def send_now(self, request: Message, on_response: Callable[[Message | OSError], None]) -> bool:

@@ -18,7 +18,7 @@ from broker.environment.change_notifier import ChangeNotifier
 from broker.environment.environment import Clock
 
 DOUBT_S: Final = 0.15
-"""How long a response waits after a broken connection if no new connection is refused."""
+"""How long a Metadata response waits after the connection to a leader broke, unless a reconnect is refused."""
 WAIT_MAX_S: Final = 1.0
 
 
@@ -26,7 +26,9 @@ class LostLeaders:
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
         self._lost: dict[int, tuple[float, float]] = {}
-        """For each lost broker, when it was lost and until when responses wait."""
+        """For each unreachable leader: when its connection broke, and until when Metadata responses wait for a
+        failover.
+        """
         self._notifier = ChangeNotifier()
 
     def __bool__(self) -> bool:

@@ -56,7 +56,7 @@ GRACE_S: Final = 0.005
 """How long to wait for a response before interrupting the fetch in favor of new partitions."""
 SHORTEST_WAIT_S: Final = 0.01
 WAIT_GROWTH: Final = 0.1
-"""How long a fetch may wait at the leader, as a part of the time since partitions were last added."""
+"""The maximum wait of a fetch at the leader, as a fraction of the time since partitions were last added."""
 REMOTE_LOOKUPS_MAX: Final = 8
 SYNC_WAIT_S: Final = 1.0
 """The longest time that a fetch waits for syncs."""
@@ -91,7 +91,9 @@ class ReplicaFetcher:
         self._has_copied_backlog = False
         self._idle: asyncio.Future[None] | None = None
         self._remote_lookups: dict[FetchState, asyncio.Task[None]] = {}
-        """They run beside the fetch loop, so that a slow object store delays no other partition."""
+        """The running lookups in remote storage. They are separate tasks, so that a slow object store delays no other
+        partition.
+        """
         self._task = self._loop.create_task(self._run(), name=str(self))
 
     def __str__(self) -> str:
@@ -221,7 +223,9 @@ class ReplicaFetcher:
             self._fetchers.hand_over(_replica(state), state)
 
     async def _pause(self, pause_s: float | None) -> None:
-        """Waits until a partition is added, the time is up, or the pause of a partition is over."""
+        """Waits until the fetcher is woken or `pause_s` has passed. With None, the limit is the end of the earliest
+        partition backoff.
+        """
         due_s = self.machine.next_due_s()
         if pause_s is None and due_s is not None:
             pause_s = max(0.0, due_s - self._clock.monotonic())
@@ -284,8 +288,9 @@ class ReplicaFetcher:
         return response
 
     def _wait_ms(self, now_s: float) -> int:
-        """Returns the fetch's maximum wait, which ends with the first partition's backoff. It is 0 if not all new
-        partitions fit in the request."""
+        """Returns `max_wait_ms` for the next fetch. The wait ends no later than the earliest partition backoff, and is
+        0 if more new partitions are waiting to be added to the session.
+        """
         if self.machine.has_news:
             return 0
         wait_s = max(SHORTEST_WAIT_S, (now_s - self._last_came_s) * WAIT_GROWTH)
@@ -405,7 +410,9 @@ class ReplicaFetcher:
             self._report_partition_error(state, f"rejects fetches of partitions: {name}")
 
     def _report_partition_error(self, state: FetchState, cause: str, detail: str = "") -> None:
-        """All partitions with one cause share a line, which is due once one of them has failed for long enough."""
+        """Logs an error of a partition, once the partition has been failing for long enough. All partitions with the
+        same cause share one log line.
+        """
         self._peer_errors.report(
             (self, cause),
             f"broker {self.leader_id}",

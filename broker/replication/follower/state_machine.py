@@ -56,7 +56,9 @@ NAMED_AT_ONCE: Final = 80
 long. The next request follows immediately with more. New offsets of known partitions have no limit: producers wait for
 them, and the leader would send the same records again."""
 CATCHING_UP_SHARE: Final = 0.25
-"""The part of those places that awaited partitions cannot take from the others."""
+"""The fraction of `NAMED_AT_ONCE` that is reserved for partitions that are catching up, so that in-sync partitions
+cannot starve them.
+"""
 
 FetchKey = tuple[Uuid, int]
 """Topic id and partition."""
@@ -89,16 +91,17 @@ class FollowerSession:
         self.is_refused = False
         """Whether the leader's session cache was full at the last request."""
         self.asked: dict[FetchKey, PartitionRequest] = {}
-        """Everything that the leader fetches for this session, as of the last request."""
+        """The partitions in the fetch session, each with the parameters last sent to the leader."""
 
     @property
     def is_full(self) -> bool:
-        """Whether the next request has to name everything."""
+        """Whether the next fetch must be a full request, which lists all partitions."""
         return self._epoch == INITIAL_EPOCH
 
     def begin(self, changed: Mapping[FetchKey, PartitionRequest], forgotten: Iterable[FetchKey] = ()) -> FetchRequest:
-        """Returns the next request, as far as it concerns the session. For a full request `changed` must hold
-        everything."""
+        """Builds the next fetch request, with its session fields and partitions. For a full request, `changed` must
+        hold all partitions.
+        """
         if self.is_full:
             self.asked = {}
         gone = [key for key in forgotten if self.asked.pop(key, None) is not None]
@@ -117,7 +120,9 @@ class FollowerSession:
         )
 
     def finish(self, response: FetchResponse) -> ErrorCode:
-        """Takes the response. Returns its error, after which the next request is a full one."""
+        """Updates the session from a fetch response, and returns the response's error code. After an error, the next
+        request is a full one.
+        """
         code = ErrorCode(response.error_code)
         if code == ErrorCode.NONE and not self._fits(response):
             code = ErrorCode.INVALID_FETCH_SESSION_EPOCH
@@ -133,11 +138,13 @@ class FollowerSession:
         return code
 
     def accept(self) -> None:
-        """Like `finish`, for a response whose partitions were all `in_sync`."""
+        """Advances the session epoch after a response that the fast path has handled. This replaces `finish`."""
         self._epoch = next_epoch(self._epoch)
 
     def continue_with(self, request: FetchRequest, states: Iterable[FetchState]) -> None:
-        """Like `begin`, if only the offsets of these partitions have changed. It updates the last request."""
+        """Turns `request` into the next incremental fetch, in place, when only the offsets of `states` have changed.
+        This is the fast path's version of `begin`.
+        """
         topics: dict[Uuid, FetchRequest.FetchTopic] = {}
         for state in states:
             topic_id, _ = key = state.key
@@ -272,8 +279,11 @@ class FetchState:
     def __init__(self, replica: Follower, leader_epoch: int, *, is_awaited: bool) -> None:
         self.replica = replica
         self.is_awaited = is_awaited
-        """Whether the leader's high watermark may wait for this replica. That begins before the metadata has it in the
-        ISR: with a fetch from the last known high watermark. It ends with a response that leaves a lag."""
+        """Whether the leader's high watermark may be waiting for this replica.
+
+        This becomes true before the metadata has the replica in the ISR, with a fetch from the last known high
+        watermark. It becomes false with a response that leaves the replica behind the high watermark.
+        """
         self.key: FetchKey = (replica.topic_id, replica.topic_partition.partition)
         self.leader_epoch = leader_epoch
         self.phase = FetchPhase.FETCHING
@@ -281,7 +291,9 @@ class FetchState:
         self.lag: int | None = None
         """How far the log was behind the leader's high watermark with the last response."""
         self.had_backlog = False
-        """Whether the last response was a part of a backlog. The next one has all that was written meanwhile."""
+        """Whether the replica was lagging before the last response. The next response may then be large too, because it
+        has all records that were written meanwhile.
+        """
         self.has_matched = False
         """Whether the leader has accepted the log's end since the last truncation."""
         self.is_returning = False
@@ -289,14 +301,16 @@ class FetchState:
         self.failures = 0
         self.failing_since_s = 0.0
         self.ready_s = 0.0
-        """The partition pauses until then, after a failure."""
+        """The monotonic time until which the partition is not fetched, after a failure or because of a throttle."""
         self.is_disk_full = False
         """Whether there was no space for the last records."""
         self.offset = 0
         self.last_fetched_epoch = NO_EPOCH
         log = replica.log
         self.unconfirmed = log.unconfirmed_tail
-        """The tail to compare with this leader's before the log continues."""
+        """The end of the log that crash recovery could not confirm. It is compared with the leader's log before any
+        append.
+        """
         self.resume()
         if self.last_fetched_epoch == NO_EPOCH and log.high_watermark < log.log_end_offset:
             # Records in a format without epochs cannot be compared with the leader's above the high watermark.
@@ -326,7 +340,11 @@ class FetchState:
 
     @property
     def has_backlog(self) -> bool:
-        """Whether the next response may be large, and no producer waits for it. A tail comes with all that follows."""
+        """Whether the replica has old records to fetch, and no producer waits for it.
+
+        A replica with an unconfirmed tail counts too, because the response that repeats the tail also has all later
+        records.
+        """
         return not self.is_awaited and (bool(self.lag) or self.unconfirmed is not None)
 
     @property
@@ -353,13 +371,13 @@ class FetcherStateMachine:
         *,
         is_for_backlogs: bool = False,
     ) -> None:
-        """`backoff_max_s` is the longest pause after an error."""
+        """Creates a state machine without partitions. `backoff_max_s` is the longest pause after an error."""
         self._sizes = sizes
         self._is_for_backlogs = is_for_backlogs
         self._backoff_max_s = backoff_max_s
         self._throttle = throttle
         self._states: dict[FetchKey, FetchState] = {}
-        """The partitions in the order in which they are fetched: those that returned records last come last."""
+        """The state of each partition, in fetch order. A partition that returns records moves to the end."""
         self._changed: dict[FetchKey, None] = {}
         """Partitions that the next request must list."""
         self._pausing: dict[FetchKey, None] = {}
@@ -367,7 +385,7 @@ class FetcherStateMachine:
         self._needing_recovery: dict[FetchKey, None] = {}
         """Partitions that need a truncation or an offset lookup."""
         self._lagging: dict[FetchKey, None] = {}
-        """Partitions that a quota may hold back."""
+        """The lagging partitions, which a replication quota may throttle."""
         self._reentering: set[FetchKey] = set()
         """Partitions that may have missed a high watermark, during a comparison or before they were added again. They
         leave the session for one request, because the leader repeats it only for a new partition."""
@@ -407,7 +425,7 @@ class FetcherStateMachine:
         return known is not None and known.replica is replica and known.leader_epoch == leader_epoch
 
     def adopt(self, state: FetchState) -> None:
-        """Continues with a partition that is new, or that another state machine has removed."""
+        """Adds a partition with the given fetch state, which is either new or comes from another state machine."""
         key = state.key
         self.remove(key)
         self._states[key] = state
@@ -422,8 +440,9 @@ class FetcherStateMachine:
         self._touch(state)
 
     def misplaced(self) -> list[FetchState]:
-        """Returns the partitions that belong on the other connection. Move them only between two requests, or the
-        leader could get an older offset after a newer one."""
+        """Returns the partitions that must move between the regular connection and the connection for backlogs. Move
+        them only between two requests, or the leader could get an older offset after a newer one.
+        """
         return [
             state
             for state in map(self._states.get, self._changed)
@@ -472,7 +491,9 @@ class FetcherStateMachine:
 
     @property
     def awaits_sync(self) -> bool:
-        """Whether the next fetch is to wait for a sync: that of an awaited partition, or any if none is awaited."""
+        """Whether the next fetch must wait for a sync. It waits for the syncs of partitions that producers wait for
+        (`is_awaited`), or for every sync if there are no such partitions.
+        """
         if not self._unsynced:
             return False
         states = self._states
@@ -481,7 +502,7 @@ class FetcherStateMachine:
         )
 
     def synced(self, key: FetchKey) -> bool:
-        """Records that more of the partition is on disk. Returns whether it is now to be fetched again."""
+        """Records that a sync of the partition has finished. Returns whether the partition can now be fetched again."""
         state = self._states.get(key)
         if state is None or key not in self._unsynced or not state.is_synced:
             return False
@@ -502,11 +523,13 @@ class FetcherStateMachine:
         return any(key in self._states and key not in self._pausing for key in self._changed)
 
     def next_due_s(self) -> float | None:
-        """Returns when the first pause is over."""
+        """Returns the time at which the earliest partition backoff ends, or None if no partition is paused."""
         return min((self._states[key].ready_s for key in self._pausing), default=None)
 
     def next_fetch(self, now_s: float) -> FetchRequest | None:
-        """Returns the next request, as far as it concerns partitions, or None if there is nothing to fetch now."""
+        """Builds the next fetch request, with its session fields and partitions. None if there is nothing to
+        fetch now.
+        """
         self._end_pauses(now_s)
         self._hold_back(now_s)
         is_full = self.session.is_full
@@ -589,11 +612,13 @@ class FetcherStateMachine:
 
     @property
     def is_steady(self) -> bool:
-        """Whether all partitions are in sync, and the leader knows all about them."""
+        """Whether all partitions are in sync and have no change to send to the leader. The fast path requires this."""
         return not (self._changed or self._pausing or self._unsynced or self._needing_recovery or self._lagging)
 
     def in_sync(self, key: FetchKey, data: FetchResponse.PartitionData) -> FetchState | None:
-        """Like `judge` in a steady state. Returns the partition if the data is to be appended, and leaves no lag."""
+        """Returns the partition's state if the fast path can append `data`: the partition has no error, divergence or
+        lag. Otherwise returns None, and `judge` must handle the data.
+        """
         state = self._states.get(key)
         if (
             state is None
@@ -609,7 +634,7 @@ class FetcherStateMachine:
         return state
 
     def advance(self, state: FetchState, end_offset: int) -> None:
-        """Like `appended`, for records of the leader's epoch in a partition that is `in_sync`."""
+        """Advances a partition's fetch offset after the fast path has appended records of the leader's epoch."""
         key = state.key
         state.offset = end_offset
         state.last_fetched_epoch = state.leader_epoch
@@ -619,8 +644,9 @@ class FetcherStateMachine:
             self._unsynced[key] = None
 
     def continue_with(self, request: FetchRequest, advanced: list[FetchState]) -> bool:
-        """Like `next_fetch`, but updates the last request. Returns False if the records have to be synced first, or if
-        other partitions have changed too."""
+        """Turns `request` into the next fetch, in place, for the fast path. Returns False if the records have to be
+        synced first, or if partitions other than `advanced` have changed too.
+        """
         if self._unsynced or len(self._changed) != len(advanced):
             return False
         self._changed.clear()
@@ -640,7 +666,9 @@ class FetcherStateMachine:
     def on_response(
         self, response: FetchResponse
     ) -> tuple[ErrorCode, list[tuple[FetchState, FetchResponse.PartitionData]]]:
-        """Returns the error of the whole response, and the partitions to `judge`."""
+        """Applies a fetch response to the session. Returns its top-level error, and the partitions to pass to
+        `judge`.
+        """
         code = self.session.finish(response)
         if code != ErrorCode.NONE:
             return code, []
@@ -767,7 +795,9 @@ class FetcherStateMachine:
         self._touch(state)
 
     def found_remote(self, state: FetchState, remote: RemotePrefix | None, now_s: float) -> None:
-        """Continues after the remote part. Without one, the next fetch shows what has changed at the leader."""
+        """Applies the result of a remote storage lookup: the log will restart after the `remote` part. If `remote` is
+        None, the partition backs off and fetches again, which shows what has changed at the leader.
+        """
         if not self.is_current(state) or state.phase is not FetchPhase.MOVED:
             return
         self._needing_recovery.pop(state.key, None)
@@ -809,7 +839,7 @@ class FetcherStateMachine:
 
 
 def _choose_first(new: list[FetchState]) -> list[FetchState]:
-    """Returns the partitions to add to the session now, out of more than fit."""
+    """Chooses the partitions to add to the fetch session now, when more than `NAMED_AT_ONCE` are waiting."""
     awaited = [each for each in new if each.is_awaited]
     others = [each for each in new if not each.is_awaited]
     others = others[: max(NAMED_AT_ONCE - len(awaited), int(NAMED_AT_ONCE * CATCHING_UP_SHARE))]
@@ -817,7 +847,7 @@ def _choose_first(new: list[FetchState]) -> list[FetchState]:
 
 
 def backoff_s(failures: int, max_s: float) -> float:
-    """Returns how long to pause after one more failure."""
+    """Returns the exponential backoff in seconds, given the number of earlier failures in a row."""
     return exponential_delay(FIRST_BACKOFF_S, max_s, failures)
 
 
@@ -826,8 +856,9 @@ def _uses_remote_storage(config: LogConfig) -> bool:
 
 
 def _truncation_for(log: FollowerLog, epoch: int, end_offset: int) -> Truncation:
-    """Returns the truncation point. According to the leader, `epoch` is its last epoch at or below the requested one,
-    and ends at `end_offset`."""
+    """Returns where a follower must truncate its log after the leader has reported a divergence. `epoch` is the
+    leader's last epoch at or below the requested one, and `end_offset` is where that epoch ends at the leader.
+    """
     if end_offset < 0:
         return Truncation(log.high_watermark)
     own = log.end_offset_for_epoch(epoch)

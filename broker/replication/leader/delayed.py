@@ -26,7 +26,9 @@ from protocol.errors import ErrorCode
 
 FETCHES_COMPLETED_PER_SLICE: Final = 32
 LONG_POLL_DELAY_MAX_S: Final = 0.045
-"""A fetch that gets no records may end this late, together with others. With the timer's error, that is under 50 ms."""
+"""The most by which an empty fetch may exceed its maximum wait, so that many can expire together. Including the timer's
+error, the delay stays under 50 ms.
+"""
 
 OnOutcome = Callable[[ErrorCode], None]
 """Called with the outcome for one partition."""
@@ -59,7 +61,7 @@ class OffsetWait:
             queue.drop_finished()
 
     def _on_finished(self) -> None:
-        """Called when every partition has its outcome, in the middle of the last one's state change."""
+        """Called once every partition has its outcome. The call happens during the last partition's state change."""
         raise NotImplementedError
 
 
@@ -133,8 +135,9 @@ class WatchedReplica(Protocol):
 
 
 class DelayedFetch(Deferred[Any]):
-    """Waits until its partitions together have `min_bytes` to read, the time is up, or something changes at one of
-    them. The purgatory then completes it, once, in a slice of the loop."""
+    """A fetch that waits for data. The wait ends when its partitions together have `min_bytes` to read, on timeout, or
+    when the state of one of them changes. The purgatory then completes the fetch, exactly once.
+    """
 
     __slots__ = ("_deadlines", "_probe", "_purgatory", "_read", "is_waiting", "missing_bytes", "watched")
 
@@ -146,7 +149,9 @@ class DelayedFetch(Deferred[Any]):
         probe: Callable[[Any, Any], int],
         read: Callable[[], Any],
     ) -> None:
-        """`probe` returns the readable bytes for a replica and its request. `read` returns the result, or a future."""
+        """Starts the wait. `probe` returns the readable bytes for a replica and its request. `read` builds the result
+        after the wait, and may return a future.
+        """
         Deferred.__init__(self)
         self._purgatory = purgatory
         self._probe = probe

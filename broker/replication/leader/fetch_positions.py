@@ -15,13 +15,19 @@ from broker.replication.partition import DISK_FULL_MAX_BYTES, NO_EPOCH, UNKNOWN_
 from broker.replication.replica import Replica
 
 TAKEN_AT_ONCE: Final = 1000
-"""The partitions of a larger new session become idle over several requests, so that none blocks the event loop."""
+"""The most partitions that `take_positions` handles per request. The partitions of a larger new session become idle
+over several requests, so that no request blocks the event loop.
+"""
 
 
 def take_positions(
     host: FetchHost, session: FetchSession, params: FetchParams, partitions: list[FetchPartition]
 ) -> bool:
-    """`partitions` are the active ones that the sender may read. Returns whether none needs the general path."""
+    """Records followers' fetch offsets, and marks the partitions that have nothing to read as idle.
+
+    `partitions` are the session's active partitions that the sender may read. Returns False if any of them needs the
+    general path.
+    """
     follower_id, is_committed = params.replica_id, params.is_read_committed
     if follower_id >= 0 and host.is_stale(params):
         session.wake_all()  # Each of them has to refuse it.
@@ -63,7 +69,7 @@ def take_positions(
 
 
 def _keeps_consumer(host: FetchHost, replica: Replica, params: FetchParams, offset: int) -> bool:
-    """Whether the consumer is not sent to another broker until the replica changes."""
+    """Whether this broker will keep serving the consumer, without redirecting it, until the replica's state changes."""
     state = replica.state
     if not state.is_leader:
         return state.is_follower_in_isr and not params.leader_only

@@ -47,11 +47,13 @@ CONSUMER_ID: Final = -1
 READ_COMMITTED: Final = 1
 UNKNOWN: Final = -1
 NOT_URGENT: Final = frozenset({ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION})
-"""These errors do not end a fetch's wait, so that a client that keeps asking for a deleted topic does not spin."""
+"""The errors that do not end a fetch's wait, so that a client that keeps asking for a deleted topic does not spin."""
 COPIED_BYTES_MAX: Final = 16 * 1024
-"""Ranges up to this size are copied into the response, which is cheaper than sending them separately."""
+"""The largest file range that is copied into a fetch response. Copying is cheaper than sending it separately."""
 LOOKUPS_MAX: Final = 256
-"""The most disk lookups of one read. More could close each other's files, and probably exceed the response anyway."""
+"""The maximum number of disk lookups for one fetch. More lookups could evict each other's open files, and would
+probably find more than the response can hold.
+"""
 
 # Shared by all responses that do not set them; nothing ever changes these.
 _NO_DIVERGENCE: Final = shared_default(PartitionData, "diverging_epoch")
@@ -61,19 +63,20 @@ _NO_SNAPSHOT: Final = shared_default(PartitionData, "snapshot_id")
 
 class FetchParams(msgspec.Struct, frozen=True, gc=False):
     replica_id: int
-    """-1 for consumers, -2 for tools that look at any replica."""
+    """The follower's broker id, -1 for a consumer, or -2 for a debugging tool that may read any replica."""
     replica_epoch: int
     max_bytes: int
     min_bytes: int
     max_wait_ms: int
     is_read_committed: bool
     has_client_metadata: bool
-    """From version 11 on a consumer may read from a follower."""
+    """Whether the request is of version 11 or later, which lets a consumer read from a follower."""
     rack: str = ""
-    """Of the consumer."""
+    """The consumer's rack (client.rack)."""
     listener_name: str = ""
     withheld_bytes: int = 0
-    """By how much the limit for a distant consumer's link has lowered `max_bytes`."""
+    """The number of bytes by which the broker has lowered the client's `max_bytes` to suit a distant consumer's link.
+    """
 
     @property
     def is_from_follower(self) -> bool:
@@ -132,7 +135,7 @@ class FetchResult:
         self.remaining_bytes = remaining_bytes
         """The remaining byte budget."""
         self.backlog_bytes = remaining_bytes // 2
-        """The part of it that is left for a follower's partitions outside the ISR."""
+        """The part of the remaining byte budget that a follower's partitions outside the ISR may still use."""
         self.responses: PartitionResponses = []
         self.size = 0
         self.has_records = False
@@ -148,7 +151,7 @@ class FetchResult:
         self.requested: dict[Replica, FetchPartition] = {}
         """The replicas at which the fetch can wait for more data, with the request for each."""
         self.available: dict[Replica, int] = {}
-        """The bytes that each of them had."""
+        """The number of bytes that were read from each replica in `requested`."""
 
 
 def read_all(
@@ -160,9 +163,12 @@ def read_all(
     wait: bool = False,
     result: FetchResult | None = None,
 ) -> FetchResult:
-    """`is_first_read` is False after waiting, when a follower's position is already recorded. `wait` is for executors:
-    it reads from disk instead of returning lookups, and leaves failures to the caller. A given `result` holds the data
-    of other partitions."""
+    """Reads the partitions of a fetch in order, within its size limits.
+
+    `is_first_read` is False after the fetch has waited, when a follower's position is already recorded. Pass `wait` on
+    an executor: the call then reads from disk instead of returning lookups, and leaves failures to the caller. Pass
+    `result` to add to the data already read from other partitions.
+    """
     if result is None:
         result = FetchResult(params.max_bytes)
     find = manager.find
@@ -226,7 +232,9 @@ def read_all(
 
 
 def is_at_leaders_end(replica: Replica, requested: FetchPartition) -> bool:
-    """A cheap test that rules out any news for a fetch that has found nothing."""
+    """Whether the fetch offset is at the leader's log end, with no new high watermark to send. This cheaply shows that
+    a fetch that found nothing need not read again.
+    """
     state = replica.state
     return (
         state.is_leader
@@ -258,7 +266,9 @@ def available_bytes(manager: FetchHost, params: FetchParams, replica: Replica, r
 
 
 def readable_bytes(log: Log, offset: int, max_bytes: int, end_offset: int, min_bytes: int) -> int:
-    """Returns `min_bytes` if the reader has to be told of a gap. Errors are those of `Log.read` without waiting."""
+    """Returns the number of bytes readable from `offset`, or `min_bytes` if there is a gap that the reader must learn
+    of immediately. Raises the same errors as `Log.read` with `wait=False`.
+    """
     recent = log.locate_recent(offset, max_bytes, end_offset)
     if recent is not None:
         return recent[2]
@@ -285,7 +295,7 @@ _REFUSED_UNREAD: Final = frozenset(
         ErrorCode.TOPIC_AUTHORIZATION_FAILED,
     }
 )
-"""For these errors Kafka sends an empty list of aborted transactions; for read errors it sends null."""
+"""The errors for which Kafka sends an empty list of aborted transactions. For read errors it sends null."""
 
 
 def error_partition_data(requested: FetchPartition, code: ErrorCode) -> PartitionData:
@@ -408,7 +418,8 @@ def _fit_to_records(
     result: FetchResult,
     wait: bool,
 ) -> int:
-    """Returns a partition's bytes under the link's limit, so that it gets a whole batch with records or nothing.
+    """Returns a partition's byte limit when the response is reduced for a slow link. The limit is adjusted so that the
+    partition gets either a whole batch with records or nothing.
 
     Compaction leaves batches without records, and some clients, such as KafkaJS, advance only by records. If the limit
     cut off the batch behind an empty one, they would fetch the same bytes forever. So the first partition with records
@@ -437,7 +448,9 @@ def _read_remote(
     result: FetchResult,
     is_on_executor: bool,
 ) -> tuple[PartitionData, int]:
-    """Takes the records of a finished remote read. While it is in progress, the partition counts as having none."""
+    """Returns the response and size for a partition whose records are in remote storage. While the remote read is in
+    progress, the response has no records.
+    """
     log, tier, offset = replica.log, manager.remote_tier, requested.fetch_offset
     found = None
     try:

@@ -30,9 +30,13 @@ INITIAL_EPOCH: Final = 0
 FINAL_EPOCH: Final = -1
 NO_SESSION: Final = 0
 EVICTION_S: Final = 120.0
-"""A session unused for this long is stale. A session younger than this is not evicted by a larger one."""
+"""The age at which a fetch session may be evicted. A session unused for this long is stale, and a session younger than
+this is not evicted in favor of a larger one.
+"""
 REFUSAL_S: Final = 1.0
-"""A consumer without a session asks for one in every fetch. A full cache is searched for them at most this often."""
+"""The minimum interval between searches of a full session cache on behalf of consumers. A consumer without a session
+asks for one in every fetch.
+"""
 EPOCH_MAX: Final = 2**31 - 1
 TOPIC_ID_VERSION: Final = 13
 
@@ -53,7 +57,7 @@ class FetchContext:
         self._partitions = list(partitions)
         self.error = error
         self.session: FetchSession | None = None
-        """Set for an incremental request."""
+        """The fetch session if the request is incremental, otherwise None."""
 
     @property
     def partitions(self) -> list[FetchPartition]:
@@ -69,7 +73,7 @@ class FetchContext:
         return self._partitions
 
     def finish(self, responses: PartitionResponses) -> tuple[ErrorCode, int, PartitionResponses]:
-        """Returns the error, the session id and the partitions of the response."""
+        """Updates the session, if any, and returns the response's error, session id and partitions."""
         return self.error, NO_SESSION, responses
 
     def foreseen(self, responses: PartitionResponses) -> PartitionResponses:
@@ -77,7 +81,9 @@ class FetchContext:
         return responses
 
     def throttled(self) -> tuple[ErrorCode, int, PartitionResponses]:
-        """Like `finish`, for a throttled client that gets no records and will repeat its request."""
+        """Returns the error, session id and empty partition list for a throttled client, which will repeat its
+        request.
+        """
         return self.error, NO_SESSION, []
 
 
@@ -114,7 +120,7 @@ class IncrementalContext(FetchContext):
     __slots__ = ("_epoch", "_session")
 
     def __init__(self, session: FetchSession, epoch: int) -> None:
-        """`epoch` is the one to which the request has advanced the session."""
+        """Creates the context. `epoch` is the session's epoch after this request was accepted."""
         self.error = ErrorCode.NONE
         self.session = self._session = session
         self._epoch = epoch
@@ -163,7 +169,7 @@ class FetchSessions:
         self._random = random
         self._slots_max = slots_max
         self._sessions: dict[int, FetchSession] = {}
-        """In LRU order."""
+        """The fetch sessions by id, least recently used first."""
         self.evictions = 0
         self._refused_size = 0
         self._refused_until_s = 0.0
@@ -210,8 +216,9 @@ class FetchSessions:
     def find_next(
         self, session_id: int, epoch: int, asked: Iterable[Asked], uses_topic_ids: bool
     ) -> FetchSession | None:
-        """Fast path: returns the updated session if this is the next incremental request in it, and adds no partition.
-        Continue with `advance`, or start again with `open`."""
+        """Applies an incremental request on the fast path, and returns its session. Returns None unless the request is
+        the next one in the session and adds no partition. Continue with `advance`, or after None with `open`.
+        """
         session = self._sessions.get(session_id)
         if session is None or session.epoch != epoch or session.uses_topic_ids is not uses_topic_ids:
             return None
@@ -229,19 +236,20 @@ class FetchSessions:
         return session
 
     def advance(self, session: FetchSession) -> None:
-        """Accepts an incremental request."""
+        """Advances the session's epoch and marks it as recently used, after an incremental request."""
         session.last_used_s = self._clock.monotonic()
         session.epoch = session.epoch % EPOCH_MAX + 1
         self._sessions[session.id] = self._sessions.pop(session.id)
 
     def refuses(self, size: int) -> bool:
-        """Whether a consumer with this many partitions is known to get no session now."""
+        """Whether the session cache is full and has just refused a session of at least `size` partitions."""
         is_full = len(self._sessions) >= self._slots_max
         return is_full and size <= self._refused_size and self._clock.monotonic() < self._refused_until_s
 
     def create(self, partitions: Partitions, *, is_privileged: bool, uses_topic_ids: bool) -> int:
-        """Returns the id of a new session, or NO_SESSION if the cache is full. The client has just received all its
-        partitions."""
+        """Creates a fetch session for partitions that the client has just received in full. Returns the session id, or
+        NO_SESSION if the cache is full.
+        """
         now_s = self._clock.monotonic()
         if not is_privileged and self.refuses(len(partitions)):
             return NO_SESSION

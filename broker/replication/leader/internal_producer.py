@@ -23,7 +23,9 @@ class InternalProducer:
         self._connections = connections
 
     async def produce(self, topic: str, topic_id: Uuid, partition: int, leader_id: int, batch: bytes) -> int:
-        """Returns the batch's first offset. After ApiError, OSError or StorageError, it may still be in the log."""
+        """Produces the batch with acks=all, and returns its first offset. After ApiError, OSError or StorageError, the
+        batch may still be in the log.
+        """
         replica = self._replicas.find_by_id(topic_id, partition)
         if replica is not None and replica.state.is_leader:
             return await self._append(replica, batch)

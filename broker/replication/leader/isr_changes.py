@@ -44,7 +44,9 @@ OVERTAKEN: Final = frozenset(
         ErrorCode.NEW_LEADER_ELECTED,
     }
 )
-"""Newer metadata is on its way, and will settle it."""
+"""The AlterPartition errors that mean that the controller has newer state. The proposal stands until that metadata
+arrives.
+"""
 
 
 class _Proposal(NamedTuple):

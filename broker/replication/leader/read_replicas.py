@@ -14,12 +14,15 @@ from broker.replication.partition import FollowerState, Partition
 RACK_AWARE_SELECTOR: Final = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
 RackOf = Callable[[int], str | None]
-"""Gives the rack of a broker that is alive, is not impaired, and has the consumer's listener."""
+"""A function that returns a broker's rack, or None if the broker is fenced, impaired or lacks the consumer's listener.
+"""
 
 
 def preferred_replica(partition: Partition, rack: str, fetch_offset: int, rack_of: RackOf) -> int | None:
-    """Returns the replica to read from, or None for the leader itself. Only replicas in sync that have the offset are
-    offered, since one that lags would hold the consumer back; the one that has most comes first."""
+    """Returns the follower in `rack` that the consumer should read from, or None to keep it on the leader. Only in-sync
+    followers that have the offset qualify, since a lagging one would hold the consumer back. The follower with the
+    highest log end offset wins.
+    """
     if rack_of(partition.local_id) == rack:
         return None
     offered = [

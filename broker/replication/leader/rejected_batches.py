@@ -44,18 +44,21 @@ PASSING: Final = frozenset(
     }
 )
 REMEMBERED_S: Final = 60.0
-"""The time after which a client abandons a silent connection and its in-flight requests. A producer that never resends
-and continues after the gap learns of the gap after this time."""
+"""How long a rejected batch is remembered. By then a client has abandoned a silent connection and its in-flight
+requests. A producer that never resends and continues after the gap learns of the gap after this time.
+"""
 BEGINNINGS: Final = 3
-"""After this many starts with the same batch, earlier batches count as abandoned. Once is not enough, because late
-requests from a lost connection look the same."""
+"""The number of times that a producer must restart its retries from the same batch before its earlier batches count as
+abandoned. Once is not enough, because late requests from a lost connection look the same.
+"""
 AWAITS_SPLIT: Final = ErrorCode.NOT_ENOUGH_REPLICAS
-"""The error for batches behind one that is too large. Every client retries after it, and knows that nothing was
-written."""
+"""The error for batches that follow a producer's oversized first batch. Every client retries after it, and knows that
+nothing was written.
+"""
 REFUSALS_MAX: Final = 10_000
 
 _Key = tuple[str | Uuid, int, int, int]
-"""Topic, by the name or the id that the request had; partition; producer id and epoch."""
+"""Identifies a producer in a partition: topic (name or id, as in the request), partition, producer id and epoch."""
 
 
 class _Rejection:
@@ -122,7 +125,9 @@ class RejectedBatches:
     def __init__(self, monotonic: Callable[[], float]) -> None:
         self._monotonic = monotonic
         self.refusals: dict[_Key, _Rejection] = {}
-        """Ordered by last update. While this is empty, appends need no check."""
+        """The recent rejections per producer and partition, oldest update first. While this is empty, appends need no
+        check.
+        """
 
     def check_first(self, replica: LeaderReplica, batch: RecordBatch) -> None:
         """Raises ApiError if the log would accept this as a producer's first batch although an earlier one was
@@ -165,7 +170,7 @@ class RejectedBatches:
     def remember_elsewhere(
         self, topic: str | Uuid, partition: int, records: memoryview | None, code: ErrorCode
     ) -> None:
-        """Like `remember`, for a partition that is not hosted here but may be soon."""
+        """Remembers a batch that was rejected with a transient error, for a partition that is not hosted here yet."""
         if code in PASSING and (batch := _first_batch(records)) is not None and _is_idempotent(batch):
             self._add(_key(topic, partition, batch), batch.base_sequence, code)
 
@@ -237,7 +242,7 @@ def _next_sequence(replica: LeaderReplica, batch: RecordBatch) -> int | None:
 
 
 def _distance(first: int, last: int) -> int:
-    """Sequences wrap around to 0."""
+    """Returns the number of steps from sequence `first` to sequence `last`, allowing for wraparound to 0."""
     return decrement_sequence(last, first)
 
 

@@ -1,4 +1,5 @@
-"""The partitions of one fetch session, kept so that a fetch costs what has changed and not what the session holds.
+"""The state of one fetch session's partitions. It makes the cost of a fetch depend on the number of changed partitions,
+not on the size of the session.
 
 A partition is *active* or *idle*. Fetches read the active ones. One whose reader has all that it may read becomes idle
 at the start of a request (`fetch_positions.py`), and is registered at its replica, which wakes it on any change.
@@ -28,7 +29,7 @@ from protocol.messages.fetch import FetchRequest, FetchResponse
 _RANK: Final = attrgetter("rank")
 
 PartitionKey = tuple[Uuid | str, int]
-"""Topic id or name, as the session has it, and partition."""
+"""Identifies a partition in a fetch session: the topic's id or name, whichever the session uses, and the index."""
 
 
 NameOf = Callable[[Uuid], str | None]
@@ -64,7 +65,7 @@ class FetchPartition:
         self.high_watermark = -1
         self.leader_log_start_offset = -1
         self.rank = 0
-        """Its place in the order in which the session is read."""
+        """The partition's position in the order in which the session's partitions are read."""
         self.update(request)
 
     def update(self, request: FetchRequest.FetchPartition) -> None:
@@ -125,7 +126,7 @@ class FetchSession:
         self.unsent: Partitions = {}
         """The idle partitions whose high watermark the reader does not know yet."""
         self.reader: object = None
-        """Who fetches, and how. Partitions are idle only for the same reader."""
+        """Identifies the client and its fetch parameters. Partitions stay idle only while this is unchanged."""
         self.waiting: DelayedFetch | None = None
         """The fetch that waits for partitions of this session."""
         self.reads = 0
@@ -198,13 +199,15 @@ class FetchSession:
         return sorted((self.active | self.unsent).values(), key=_RANK)
 
     def count_read(self) -> None:
-        """Counts a read for the partitions that `to_read` leaves out."""
+        """Counts one fetch for the metrics of the idle partitions, which `to_read` leaves out."""
         self.reads += 1
         for key in self.unsent:
             self.idle[key].counted_reads += 1
 
     def drop_sent(self) -> None:
-        """Updates `unsent` after a response. A high watermark may have moved again since it was read."""
+        """Removes the partitions from `unsent` whose current high watermark the response has just delivered. A high
+        watermark may have moved again since it was read.
+        """
         for key, partition in list(self.unsent.items()):
             if partition.high_watermark == self.idle[key].replica.log.high_watermark:
                 del self.unsent[key]
@@ -217,7 +220,7 @@ class IdlePartition(msgspec.Struct, eq=False):
     partition: FetchPartition
     replica: Replica
     follower: FollowerState | None
-    """None for a consumer."""
+    """The state of the follower that owns the session, or None if a consumer owns it."""
     is_committed: bool
     counted_reads: int
 
