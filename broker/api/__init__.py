@@ -1,4 +1,5 @@
-"""Request handling: `api.py` lists the APIs, `dispatch.py` runs them, and `handlers/` has a module for each.
+"""Handles Kafka requests. Start with `api.py`, which lists the APIs. `dispatch.py` runs them, and `handlers/` has a
+module for each.
 
 A handler's return value determines when the connection's next request may start: immediately after a response or a
 future (the request has taken effect), or when a coroutine ends. So batches of an idempotent producer cannot be

@@ -49,7 +49,9 @@ def at_both(broker: RequiredAcls, controller: RequiredAcls) -> ListenerAcls:
 class Api:
     key: int
     served: ListenerAcls
-    """Mandatory, so that no API is served without declaring its ACLs."""
+    """The kinds of listener that serve the API, with the ACLs required on each. This field is mandatory, so that no API
+    is served without declaring its ACLs.
+    """
     on_broker: str | None = None
     """The handler module on broker listeners, if it differs from `name`."""
     on_controller: str | None = None
@@ -61,7 +63,7 @@ class Api:
 
     @property
     def name(self) -> str:
-        """In snake_case. It is also the name of the handler module, unless the row names another."""
+        """The API's name in snake_case. It is also the name of the default handler module."""
         return APIS[self.key].module
 
     def module(self, kind: ListenerKind) -> str:
@@ -102,15 +104,16 @@ TOKENS: Final = "delegation_token_changes"
 SHARE_STATE: Final = "share_state"
 
 BY_CONTROLLER: Final = frozenset({RAFT, CONTROL, HEARTBEAT, ACLS})
-"""Handlers that pass requests to `ControllerRequests`. It checks the ACLs itself, because it also receives requests
-that brokers forward with their original principal."""
+"""The handler modules that pass requests to `ControllerRequests`. It checks the ACLs itself, because it also receives
+requests that brokers forward with their original principal.
+"""
 
 _ACT: Final = requires(of_cluster(Operation.CLUSTER_ACTION))
-"""For requests between nodes."""
+"""The ACL requirement for requests between nodes: ClusterAction on the cluster."""
 _ALTER: Final = requires(of_cluster(Operation.ALTER))
 _DESCRIBE: Final = requires(of_cluster(Operation.DESCRIBE))
 _CREATE_TOKENS: Final = requires(each=[RequiredAcl(Operation.CREATE_TOKENS, ResourceType.USER)])
-"""Required only to create a token for another user."""
+"""The ACL requirement of CreateDelegationToken. It applies only to a token for another user."""
 
 
 def _group(operation: Operation) -> RequiredAcl:
@@ -324,7 +327,9 @@ TABLE: Final = (
 )
 
 BACKUP_API: Final = Api(apis.BARNABAS_BACKUP, at_both(NOTHING, _ACT), on_controller="exchange_generations")
-"""The private API is not in the table: ordinary clients are not told of it. A broker authorizes each call."""
+"""The private BarnabasBackup API. It is not in `TABLE`, so that ApiVersions does not advertise it. A broker authorizes
+each call in the handler.
+"""
 
 
 def served_on(kind: ListenerKind) -> dict[int, Api]:

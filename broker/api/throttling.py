@@ -88,7 +88,9 @@ class Charges(msgspec.Struct, eq=False):
         return self._longest_throttle_ms((quotas.fetch, bytes_ms), (quotas.request, request_ms))
 
     def delivered(self, size: int) -> int:
-        """Charges a share group member for records that it gets in any case. Returns the throttle time in ms."""
+        """Charges a share group member for its records, which it gets even if throttled. Returns the throttle time in
+        ms.
+        """
         quotas, self.is_charged = self._quotas, True
         request_ms = quotas.request.record(*self.client, self.spent_percent)
         return self._longest_throttle_ms(
@@ -96,8 +98,9 @@ class Charges(msgspec.Struct, eq=False):
         )
 
     def charge_response(self, reported_ms: int) -> int:
-        """Charges the client once, and returns the throttle time in ms. `reported_ms` is the one already in the
-        response."""
+        """Charges the request to the client's quotas unless that is done already, and returns the throttle time in ms.
+        `reported_ms` is the throttle time that the response already has.
+        """
         quotas = self._quotas
         if self.is_exempt:
             quotas.record_exempt(self.spent_percent)
@@ -113,7 +116,9 @@ class Charges(msgspec.Struct, eq=False):
         )
 
     def charge_without_response(self) -> int:
-        """Like `charge_response`, for a Produce with acks=0. Only its bytes are charged, not its time."""
+        """Charges a Produce request with acks=0, and returns the throttle time in ms. Only its bytes count, not its
+        time.
+        """
         self._quotas.record_exempt(self.spent_percent)
         return self._longest_throttle_ms((self._quotas.produce, self._charge_produce()))
 
@@ -191,6 +196,6 @@ def apply_throttle(
 
 @cache
 def _begins_with_throttle_time(api_key: int, version: int) -> bool:
-    """Whether this version's responses have the field. In pre-encoded responses it comes first."""
+    """Whether the API's response begins with `throttle_time_ms` in this version."""
     cls: Any = response_class(api_key)
     return encode(cls(throttle_time_ms=-1), version).startswith(b"\xff" * 4)

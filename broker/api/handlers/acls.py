@@ -13,7 +13,9 @@ from protocol.messages.delete_acls import DeleteAclsRequest
 
 
 def check_kinds(request: CreateAclsRequest | DeleteAclsRequest) -> None:
-    """Raises CloseConnectionError if a type, an operation or a permission is 0."""
+    """Raises CloseConnectionError if an ACL or filter in the request has an UNKNOWN (0) type, operation or
+    permission.
+    """
     if isinstance(request, DeleteAclsRequest):
         for each in request.filters:
             check_filter(each)

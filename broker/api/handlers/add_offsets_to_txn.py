@@ -19,7 +19,7 @@ from protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest, AddOffs
 
 FENCED_VERSION: Final = 2
 CLIENT_VERSION: Final = 0
-"""Producers do not send this request with transaction.version 2."""
+"""The client transaction version passed to the coordinator. Producers that use version 2 do not send this request."""
 
 
 def handle(request: AddOffsetsToTxnRequest, context: RequestContext) -> ResultOrFuture[AddOffsetsToTxnResponse]:

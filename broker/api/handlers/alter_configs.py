@@ -20,7 +20,9 @@ def handle(request: AlterConfigsRequest, context: RequestContext) -> HandlerResu
 
 
 def _check(resource: Resource, context: RequestContext) -> bool:
-    """Checks a resource. Always returns False, since the controller has to store the change."""
+    """Validates one resource of an AlterConfigs request, or raises ApiError. Always returns False, which means that the
+    controller still has to store the change.
+    """
     check_keys([each.name for each in resource.configs])
     check_values([each.name for each in resource.configs if each.value is None])
     check_kind(resource.resource_type)

@@ -27,7 +27,7 @@ def handle(request: AlterReplicaLogDirsRequest, context: RequestContext) -> Alte
 
 
 def _requested_paths(request: AlterReplicaLogDirsRequest) -> dict[TopicPartition, str]:
-    """Returns the paths by partition. For a duplicate partition the last entry wins."""
+    """Returns the requested log directory for each partition. For a duplicate partition the last entry wins."""
     return {
         TopicPartition(topic.name, partition): directory.path
         for directory in request.dirs

@@ -22,7 +22,9 @@ from protocol.features import supported_features
 from protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 
 _TELEMETRY: Final = (apis.GET_TELEMETRY_SUBSCRIPTIONS, apis.PUSH_TELEMETRY)
-"""Clients push metrics to any broker that advertises these APIs, so they are hidden when metrics are off."""
+"""The API keys for client metrics. They are hidden when metrics are off, because clients push metrics to any broker
+that advertises them.
+"""
 _SOFTWARE: Final = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?")
 
 ApiRanges = tuple[tuple[int, int, int], ...]
@@ -83,7 +85,7 @@ def _response(
 def _encoded_response(
     version: int, served: ApiRanges, has_telemetry: bool, levels: FeatureLevels, epoch: int
 ) -> EncodedResponse:
-    """Cached, because every new connection asks."""
+    """Returns the encoded ApiVersions response. It is cached, because every new connection requests it."""
     return encode_response(_response(version, served, has_telemetry, levels, epoch), version)
 
 

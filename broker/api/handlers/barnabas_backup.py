@@ -14,7 +14,7 @@ from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse, read_call_tag
 
 CLIENT_CALL_BYTES_MAX: Final = 1 << 16
-"""A longer call is not parsed before it is authorized."""
+"""The maximum size of a call that is parsed before its sender is authorized."""
 
 _Handler = Callable[[NodeServices, bytes], Awaitable[bytes]]
 
@@ -22,7 +22,7 @@ _HANDLERS: Final[dict[str, _Handler]] = {
     "CompareReplicas": lambda node, call: node.comparison.handle(call),
     "RecopyLog": lambda node, call: node.requested_copies.handle(call, has_backup=node.backup is not None),
 }
-"""By the tag of the call. All other calls are the backup's."""
+"""The handlers of the private API's calls, by tag. Calls with any other tag go to the backup service."""
 
 
 async def handle(request: BarnabasBackupRequest, context: RequestContext) -> BarnabasBackupResponse:

@@ -35,7 +35,7 @@ _NAMES: Final = {
 }
 
 Change = tuple[str, int, str | None]
-"""(logger, operation, level)"""
+"""A change of a log level: the logger's name, the operation (SET or DELETE), and the level."""
 
 
 def levels(wanted: Sequence[str] | None) -> dict[str, str]:
@@ -48,7 +48,7 @@ def levels(wanted: Sequence[str] | None) -> dict[str, str]:
 
 
 def change(changes: Sequence[Change], *, validate_only: bool) -> None:
-    """Makes all of the changes, or none if it raises ApiError."""
+    """Applies changes of log levels. If any change is invalid, raises ApiError and applies none."""
     for change in changes:
         _check(*change)
     if validate_only:

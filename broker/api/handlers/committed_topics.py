@@ -1,4 +1,4 @@
-"""The topics of an offset commit, by name or by id, with or without a transaction.
+"""Checks and resolves the topics of OffsetCommit and TxnOffsetCommit requests, which may use names or ids.
 
 Only offsets of existing partitions reach the coordinator.
 """

@@ -68,7 +68,9 @@ def alter(
 
 
 def _authorize(resource: NamedResource, context: RequestContext) -> None:
-    """Raises ApiError. The controller authorizes the other resource types."""
+    """Raises ApiError unless the sender may alter a broker or logger resource. The controller authorizes the other
+    resource types.
+    """
     if resource.resource_type in (ResourceType.BROKER, ResourceType.BROKER_LOGGER):
         context.require(Operation.ALTER_CONFIGS, AclResource.CLUSTER)
 
@@ -76,7 +78,9 @@ def _authorize(resource: NamedResource, context: RequestContext) -> None:
 async def _alter_stores(
     request: Request, response: type[Response], handle_locally: Callable[[Any], bool], context: RequestContext
 ) -> Any:
-    """Like `_alter`, after loading the key stores and certificates that the request names."""
+    """Handles a configuration change that names key stores or certificates: loads and checks them first, and then
+    continues with `_alter`.
+    """
     problems: dict[int, ApiError] = {}
     for resource in request.resources:
         if resource.resource_type == ResourceType.BROKER:

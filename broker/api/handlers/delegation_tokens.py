@@ -63,7 +63,7 @@ def not_allowed(request: TokenRequest, version: int, origin: Origin) -> Message:
 
 
 def split_principal(principal: str) -> tuple[str, str]:
-    """Type and name of a principal such as User:alice."""
+    """Splits a principal such as User:alice into its type and name."""
     kind, _, name = principal.partition(":")
     return kind, name
 
@@ -77,7 +77,7 @@ def _owner(request: CreateDelegationTokenRequest, origin: Origin) -> str:
 def _not_created(
     request: CreateDelegationTokenRequest, version: int, origin: Origin, code: ErrorCode
 ) -> CreateDelegationTokenResponse:
-    """Even the error response names the owner and the requester."""
+    """Builds the error response for CreateDelegationToken, which must still name the owner and the requester."""
     owner_type, owner_name = split_principal(_owner(request, origin))
     response = CreateDelegationTokenResponse(
         error_code=code,

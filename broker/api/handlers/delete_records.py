@@ -88,7 +88,9 @@ def _replica(topic: str, partition: int, context: RequestContext) -> Replica:
 
 
 def _delete_when_idle(deletion: _Deletion, offset: int) -> asyncio.Future[None] | None:
-    """Returns a future if a write to a slow disk is in progress."""
+    """Advances the partition's log start offset as soon as its log is idle. Returns None if that is done already, or a
+    future if a write to a slow disk has to finish first.
+    """
     if not deletion.replica.is_writing:
         _delete(deletion, offset)
         return None
@@ -154,7 +156,9 @@ def _finish(
 
 
 def _audit(made: list[_Deletion], context: RequestContext) -> None:
-    """The records are gone even if the request later times out while it waits for the followers."""
+    """Writes the deletions to the audit log. This does not wait for the followers, because the records are gone even if
+    the request later times out.
+    """
     by_topic: dict[str, dict[int, int]] = {}
     for each in made:
         if each.has_advanced and each.offset is not None:

@@ -16,7 +16,11 @@ from protocol.extensions.refusals import RefusalKey, RefusalKind
 
 
 def assess_denied_lookup(context: RequestContext, resource: ResourceType, names: Iterable[str]) -> None:
-    """The authorizer has stored the denials already; of very many names, only the first in sorted order."""
+    """Determines whether a denied lookup comes from a client that otherwise works, and if so marks the denials.
+
+    A client works if its connection produces or fetches records. The authorizer has already stored the denials; of very
+    many names it stores only the first in sorted order.
+    """
     if not context.connection.uses_records:
         context.connection.watch_for_records()
         return

@@ -18,7 +18,7 @@ from protocol.messages.describe_client_quotas import DescribeClientQuotasRequest
 Entry = DescribeClientQuotasResponse.EntryData
 
 EXACT, DEFAULT, ANY = 0, 1, 2
-"""How a component matches."""
+"""The match types of a filter component: an exact name, the default entity, or any entity of the type."""
 _ANY_NAME: Final = object()
 
 # Kafka lists an entity's quotas in the order of a Java HashMap, and clients' tests compare whole lists. That map grows
@@ -28,7 +28,7 @@ _ORDER_OF_FEW: Final = ("consumer_byte_rate", "controller_mutation_rate", "reque
 _ORDER_OF_ALL: Final = ("producer_byte_rate", "consumer_byte_rate", "controller_mutation_rate", "request_percentage")
 
 Filter = dict[str, object]
-"""The wanted name by type: None stands for the default, `_ANY_NAME` for all."""
+"""A quota filter: the wanted name for each entity type. None stands for the default, and `_ANY_NAME` for any name."""
 
 
 def handle(request: DescribeClientQuotasRequest, context: RequestContext) -> HandlerResult:

@@ -57,7 +57,7 @@ def handle(request: DescribeConfigsRequest, context: AnyContext) -> HandlerResul
 
 
 async def _handle_slowly(request: DescribeConfigsRequest, context: AnyContext) -> EncodedResponse:
-    """Works in time slices, because monitoring tools request all topics every few seconds."""
+    """Describes many resources in time slices, because monitoring tools request all topics every few seconds."""
     response = LongResponse(DescribeConfigsResponse(), context.api_version, context.node.clock)
     for resources in slices(request.resources, RESOURCES_AT_ONCE):
         results = [_result(resource, request, context) for resource in resources]
@@ -66,7 +66,9 @@ async def _handle_slowly(request: DescribeConfigsRequest, context: AnyContext) -
 
 
 async def _handle_tiered_partitions(request: DescribeConfigsRequest, context: AnyContext) -> EncodedResponse:
-    """Adds a result for each slice of the replicas, unless the request is refused or is not about this broker."""
+    """Returns the tiering status of this broker's partitions, as one result for each slice of the replicas. If the
+    request is refused or is not about this broker, the response has only the ordinary result.
+    """
     [resource], tier = request.resources, _remote_tier(context)
     assert tier is not None and isinstance(context.node, NodeServices)
     response = LongResponse(DescribeConfigsResponse(), context.api_version, context.node.clock)
@@ -142,7 +144,9 @@ def _describe_public(status: Status[Any], request: DescribeConfigsRequest, conte
 
 
 def _is_allowed_alone(resource: Resource, status: Status[Any] | None, context: AnyContext) -> bool:
-    """Whether the only key of a request needs less than DescribeConfigs, and the sender has that permission."""
+    """Whether the request's only key is a node status that needs just Describe on the cluster, and the sender has that
+    permission. DescribeConfigs is then not required.
+    """
     if status is None or status.access is not Access.DESCRIBE or not _is_one_broker(resource):
         return False
     return has_access(status.access, context)

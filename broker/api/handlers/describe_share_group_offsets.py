@@ -122,7 +122,9 @@ async def _lags(
     states: Mapping[TopicPartition, StateResult],
     context: RequestContext,
 ) -> dict[TopicPartition, int]:
-    """Records that retention or DeleteRecords has removed do not count. Kafka counts them until the next write."""
+    """Returns the share group's lag in each partition. Records that retention or DeleteRecords has removed do not
+    count; Kafka counts them until the next write.
+    """
     offsets = context.node.end_offsets
     ends = await offsets.of(keys)
     done = {each: states[each].start_offset + states[each].delivery_complete_count for each in ends}

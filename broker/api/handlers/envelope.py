@@ -48,7 +48,9 @@ async def handle(request: EnvelopeRequest, context: ControllerContext) -> asynci
 
 
 def _refusal(forwarded: ForwardedRequest, context: ControllerContext) -> Message | None:
-    """Returns the response for a client that may not use the token APIs. The controller's check is authoritative."""
+    """Returns the error response if a forwarded delegation token request is not allowed, otherwise None. The
+    controller's check is authoritative.
+    """
     if forwarded.request.SPEC.key not in TOKEN_APIS:
         return None
     from broker.api.handlers import delegation_tokens  # few clusters have any

@@ -1,4 +1,6 @@
-"""BarnabasBackup on a controller's listener: another node names its generation, and gets this one's."""
+"""Handles BarnabasBackup on a controller listener, where two nodes exchange their generations. A generation is the id
+of the restore that a node's data comes from.
+"""
 
 from __future__ import annotations
 

@@ -19,8 +19,9 @@ _WAY_OF_READING: Final = attrgetter(
 
 
 def identify_reader(session: FetchSession, params: FetchParams, context: RequestContext) -> None:
-    """Wakes the idle partitions if the sender, the ACLs or the way of reading have changed. So only active partitions
-    have to be authorized."""
+    """Records who reads in a fetch session, and wakes its idle partitions if the sender, the ACLs or the fetch
+    parameters have changed. As a result, only active partitions have to be authorized.
+    """
     authorizer = context.node.authorizer
     connection = context.connection
     grants = None if authorizer is None else (authorizer.generation, connection.principal, connection.client_host)
@@ -42,7 +43,7 @@ def authorize_session(session: FetchContext, context: RequestContext, *, is_foll
 
 
 class _AuthorizedFetchContext(FetchContext):
-    """The authorized partitions. The others get an error and stay in the session."""
+    """A fetch context that reads only the authorized partitions. The others get an error and stay in the session."""
 
     __slots__ = ("_refused", "_whole")
 

@@ -44,14 +44,18 @@ if TYPE_CHECKING:
 _ASKED: Final = attrgetter(
     "key", "current_leader_epoch", "fetch_offset", "log_start_offset", "max_bytes", "last_fetched_epoch"
 )
-"""Makes `Asked` of a session's partition."""
+"""Converts a session's partition to the `Asked` tuple of the fast path."""
 
 Read = Callable[[FetchContext, FetchParams, RequestContext, bool], HandlerResult]
-"""The general path from the read on. The flag is False after a wait."""
+"""The function that continues a fetch on the general path, starting with the read. Its last argument is False after the
+fetch has waited.
+"""
 
 
 def try_fetch(handle: Handle, read: Read, frame: Frame, context: RequestContext) -> Result:
-    """Returns None if the request needs the general path, which `handle` and `read` belong to."""
+    """Serves a Fetch request on the fast path, or returns None if it needs the general path. `handle` and `read` are
+    the general path's functions, for a fetch that has to continue there.
+    """
     request = _native.read_fetch(frame)
     if request is None:
         return None
@@ -109,7 +113,7 @@ def try_fetch(handle: Handle, read: Read, frame: Frame, context: RequestContext)
 
 
 def _is_authorized(authorizer: Authorizer, session: FetchSession, params: FetchParams, context: RequestContext) -> bool:
-    """Whether the ACLs allow the request. Only then does it count as checked."""
+    """Whether the authorizer's cached grants allow the fetch. If so, their use is recorded."""
     if params.replica_id >= 0:
         operation, resource, names = Operation.CLUSTER_ACTION, ResourceType.CLUSTER, {CLUSTER_NAME}
     else:
@@ -180,7 +184,9 @@ def _is_news(session: FetchSession, fetched: Fetched) -> bool:
 def _throttle_session(
     charges: Charges, session: FetchSession, found: dict[Replica, Fetched], params: FetchParams, context: RequestContext
 ) -> FetchResponse | None:
-    """Returns the empty response of a throttled consumer, whose session records nothing as sent."""
+    """Charges the fetch to the consumer's quotas. Returns an empty response if the consumer is throttled, otherwise
+    None. The session then records nothing as sent.
+    """
     throttle_ms = charge_fetch(charges, filter(partial(_is_news, session), found.values()), params, context)
     if not throttle_ms:
         return None

@@ -33,7 +33,9 @@ Result: TypeAlias = "HandlerResult | Parts"
 def read_partitions(
     asked: Iterable[Asked], params: FetchParams, context: RequestContext
 ) -> tuple[dict[Replica, Fetched], int] | None:
-    """Returns the data of all partitions and its size, or None if one needs the general path. It changes nothing."""
+    """Reads the partitions for the fast path, without side effects. Returns their data and its total size, or None if a
+    partition needs the general path.
+    """
     manager = context.node.replicas
     hosted: Mapping[Any, Replica] = manager.by_id if context.api_version >= TOPIC_ID_VERSION else manager.by_name
     follower_id, is_committed, remaining_bytes = params.replica_id, params.is_read_committed, params.max_bytes
@@ -88,7 +90,9 @@ def read_partitions(
 def _read_older(
     log: Log, offset: int, max_bytes: int, end_offset: int, is_committed: bool
 ) -> tuple[File, int, int, Buffer | None] | None:
-    """Like `Log.read_recent`, for any segment. So one lagging partition keeps the others on the fast path."""
+    """Reads from any segment without waiting for the disk, with the same result as `Log.read_recent`. This keeps a
+    fetch on the fast path when one of its partitions lags.
+    """
     try:
         found = log.read(offset, max_bytes, max_offset=end_offset, min_one_batch=False, wait=False)
         if found.file is None or (is_committed and log.aborted_in(found, offset, wait=False)):

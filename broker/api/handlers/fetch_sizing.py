@@ -1,4 +1,6 @@
-"""Applies the limit of a distant consumer's link (`broker/network/server/response_limit.py`) to its fetches."""
+"""Limits the size of fetch responses to what a distant consumer's network link can carry
+(`broker/network/server/response_limit.py`).
+"""
 
 from __future__ import annotations
 
@@ -10,7 +12,9 @@ from protocol.errors import ErrorCode
 
 
 def limit_to_link(max_bytes: int, min_bytes: int, context: RequestContext) -> int:
-    """Returns the most bytes for this response. The consumer's own minimum stays within reach of whole batches."""
+    """Returns `max_bytes`, lowered to the limit of the consumer's network link if it has one. That limit is at least
+    twice `min_bytes`, so that whole batches can still reach the consumer's minimum.
+    """
     connection = context.connection
     if connection.is_near or not context.node.config.barnabas_fetch_link_sizing_enable:
         connection.response_limit = None
@@ -30,8 +34,11 @@ def limit_to_link(max_bytes: int, min_bytes: int, context: RequestContext) -> in
 
 
 class RoundRobinFetchContext(FetchContext):
-    """Reads first the partitions that have waited longest, as a session does. A consumer without one may always name
-    its partitions in the same order, because it expects room for all. The response keeps that order."""
+    """A context for sessionless fetches that reads the longest-waiting partitions first, as a session does.
+
+    A consumer without a session may always list its partitions in the same order, because it expects room for all of
+    them. The response keeps the order of the request.
+    """
 
     __slots__ = ("_limit", "_whole")
 

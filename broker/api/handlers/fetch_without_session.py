@@ -31,9 +31,13 @@ if TYPE_CHECKING:
 
 
 IDLE_FROM: Final = 8
-"""Fewer partitions are cheaper to read each time than to keep idle."""
+"""The minimum number of partitions in a request for idle partitions to be tracked. With fewer, reading them each time
+is cheaper.
+"""
 PARTITIONS_MAX: Final = 10_000
-"""A larger request would block the event loop even so. The general path reads it in slices."""
+"""The most partitions in a request on this fast path. A larger request would block the event loop, so the general path
+reads it in slices.
+"""
 
 _KEY: Final = itemgetter(0)
 _SIZE: Final = 5
@@ -44,17 +48,19 @@ Handle = Callable[[FetchRequest, RequestContext], HandlerResult]
 
 class _ReadResult(msgspec.Struct, gc=False):
     responses: list[Fetched]
-    """For all partitions, in the order of the request."""
+    """The results for all partitions, in the order of the request."""
     active: list[Asked]
     found: dict[Replica, Fetched]
-    """For the `active` partitions, in their order."""
+    """The results for the `active` partitions, by replica and in the same order."""
     size: int
 
 
 def fetch_without_session(
     handle: Handle, frame: Frame, asked: list[Asked], params: FetchParams, context: RequestContext
 ) -> Result:
-    """Returns None if the request needs the general path, which `handle` belongs to."""
+    """Serves a consumer's sessionless Fetch on the fast path, or returns None if it needs the general path. `handle` is
+    the general handler, for a fetch that needs it after waiting.
+    """
     if not 0 < len(asked) <= PARTITIONS_MAX or len({*map(_KEY, asked)}) < len(asked):  # A partition is named twice.
         return None
     idle = _find_idle_responses(params, context) if len(asked) >= IDLE_FROM else None
@@ -87,7 +93,7 @@ def fetch_without_session(
 
 
 def _find_idle_responses(params: FetchParams, context: RequestContext) -> IdleResponses | None:
-    """Returns those of the connection, or None while an earlier fetch uses them."""
+    """Returns the connection's cached responses for idle partitions, or None while an earlier fetch uses them."""
     idle = context.connection.fetch_state
     if isinstance(idle, IdleResponses):
         if idle.waiting is not None:
@@ -102,8 +108,9 @@ def _find_idle_responses(params: FetchParams, context: RequestContext) -> IdleRe
 def _read(
     idle: IdleResponses | None, asked: list[Asked], params: FetchParams, context: RequestContext
 ) -> _ReadResult | None:
-    """Reads the partitions that are not idle. If they are too many, it returns None, but the first of them become idle
-    for the next request."""
+    """Reads the partitions that are not idle, or returns None if the general path is needed. If there are too many to
+    read at once, the first of them can still become idle for the next request.
+    """
     if idle is None:
         read = read_partitions(asked, params, context) if len(asked) <= READ_AT_ONCE else None
         return None if read is None else _ReadResult([*read[0].values()], asked, *read)

@@ -25,7 +25,7 @@ from protocol.messages.get_telemetry_subscriptions import (
 from protocol.records.compression import CompressionType
 
 _ACCEPTED: Final = (CompressionType.ZSTD, CompressionType.LZ4, CompressionType.GZIP, CompressionType.SNAPPY)
-"""In order of preference."""
+"""The compression types that clients may use for their metrics, in order of preference."""
 
 
 def handle(request: GetTelemetrySubscriptionsRequest, context: RequestContext) -> GetTelemetrySubscriptionsResponse:
@@ -46,7 +46,9 @@ def handle(request: GetTelemetrySubscriptionsRequest, context: RequestContext) -
 
 
 def _is_librdkafka(attributes: Mapping[str, str]) -> bool:
-    """Bindings for other languages send their own name, and mention librdkafka in their version."""
+    """Whether the client is based on librdkafka. Bindings for other languages send their own name, and mention
+    librdkafka in their version.
+    """
     return any("rdkafka" in attributes[f"client_software_{part}"] for part in ("name", "version"))
 
 

@@ -60,7 +60,7 @@ def describe_visible_groups(
         return response_of(hidden + [visible(group) for group in groups])
 
     async def respond_slowly() -> Message:
-        """Monitoring tools request all groups at once."""
+        """Describes many groups in batches, because monitoring tools request all groups at once."""
         return respond(await query_in_batches(allowed, GROUPS_AT_ONCE, describe))
 
     return respond_slowly() if len(allowed) > GROUPS_AT_ONCE else map_result(describe(allowed), respond)

@@ -24,14 +24,14 @@ def client_of(context: RequestContext) -> ClientInfo:
 
 
 def note_rejected_member(context: RequestContext, group_id: str, protocol: GroupType, error: ApiError) -> ApiError:
-    """Records an error that a handler gives to a joining member before the coordinator sees it, and returns it."""
+    """Records that a joining member was rejected before its request reached the coordinator. Returns `error`."""
     applicant = Applicant(client_of(context), group_id, protocol.value, is_new=True)
     context.node.groups.member_refusals.on_error(applicant, error)
     return error
 
 
 def share_requests(context: RequestContext) -> ShareRequests:
-    """Raises ApiError if share groups are disabled."""
+    """Returns the coordinator's interface for share groups. Raises ApiError if share groups are disabled."""
     if not context.node.groups.settings.serves_share_protocol():
         message = "Share groups are off, because share.version is 0. `barnabas cluster upgrade` raises it."
         raise ApiError(ErrorCode.UNSUPPORTED_VERSION, message)

@@ -1,4 +1,4 @@
-"""Heartbeat (API key 12), versions 0-4: a member of a classic group is alive, and learns of rebalances."""
+"""Heartbeat (API key 12), versions 0-4: keeps a member of a classic group alive, and tells it of rebalances."""
 
 from __future__ import annotations
 

@@ -62,8 +62,11 @@ async def _wait(context: RequestContext) -> InitProducerIdResponse:
 async def _begin_first(
     request: InitProducerIdRequest, context: RequestContext
 ) -> ResultOrFuture[InitProducerIdResponse]:
-    """Waits for `__transaction_state`, which another broker may have seen first, and for a block of ids. Most
-    transactional ids already have a producer id; the coordinator reports when a new one is needed."""
+    """Initializes a transactional producer, after waiting for `__transaction_state` and for a block of producer ids.
+
+    Another broker may have seen the topic first. Most transactional ids already have a producer id; the coordinator
+    reports when a new one is needed.
+    """
     await context.node.auto_topics.until_served([TRANSACTION_STATE_TOPIC], is_known_elsewhere=True)
     try:
         await context.node.producer_ids.wait_for_any()

@@ -38,7 +38,9 @@ class Leaders:
         return registration.leader, registration.leader_epoch
 
     def endpoints(self) -> Iterator[tuple[int, Endpoint, str | None]]:
-        """Yields the broker id, the endpoint on the client's listener and the rack of each leader that was named."""
+        """Yields the broker id, the endpoint on the client's listener and the rack of each leader that `of` has
+        returned.
+        """
         if self._named is None:
             return
         image = self._context.node.metadata.image
@@ -49,7 +51,9 @@ class Leaders:
 
 
 def name_leaders(response: ProduceResponse, context: RequestContext) -> ProduceResponse:
-    """Names the leaders of partitions that are not led here, explains a full disk, and returns the response."""
+    """Adds error details to a Produce response, and returns it: the current leader of each partition that is not led
+    here, and a message if the disk is full.
+    """
     leaders = None
     for topic in response.responses:
         for each in topic.partition_responses:

@@ -23,7 +23,7 @@ LISTED = (
     ResourceType.BROKER,
     ResourceType.TOPIC,
 )
-"""In response order."""
+"""The resource types that can be listed, in response order."""
 
 
 def handle(request: ListConfigResourcesRequest, context: RequestContext) -> ListConfigResourcesResponse:

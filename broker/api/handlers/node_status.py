@@ -1,4 +1,4 @@
-"""The private keys of DescribeConfigs: applies each row of `protocol/extensions/node_status.py` to a request."""
+"""Serves the private keys of DescribeConfigs, which report a node's status (`protocol/extensions/node_status.py`)."""
 
 from __future__ import annotations
 
@@ -67,7 +67,9 @@ def describe_statuses(keys: Sequence[str] | None, context: AnyContext) -> list[C
 
 
 def describe_status(status: Status[Any], context: AnyContext, *, reads_all_kinds: bool = False) -> list[Config]:
-    """Returns no entry if this node has no such status, or nothing to report in it. Raises ApiError."""
+    """Returns the DescribeConfigs entries for one status. The list is empty if this node has no such status, or nothing
+    to report in it. Raises ApiError.
+    """
     read = context.node.statuses.get(status)
     if read is None:
         return []
@@ -88,13 +90,17 @@ def describe_status(status: Status[Any], context: AnyContext, *, reads_all_kinds
 
 
 def _require_access(status: Status[Any], context: AnyContext) -> None:
-    """The lesser permissions are those of the whole resource, which the DescribeConfigs handler checks."""
+    """Raises ApiError if the status needs Alter on the cluster and the sender lacks it. The DescribeConfigs handler
+    checks the lesser permissions, for the whole resource.
+    """
     if status.access is Access.ALTER:
         context.require(Operation.ALTER, ResourceType.CLUSTER)
 
 
 def build_entry(status: Status[Any], key: str, value: Any) -> Config:
-    """Returns a read-only entry, which any Kafka client can read. Raises ApiError."""
+    """Encodes a status value as a read-only DescribeConfigs entry, which any Kafka client can read. A value that is too
+    long is cut, or raises ApiError, depending on `status.overflow`.
+    """
     data = value.encode(errors="backslashreplace") if isinstance(value, str) else to_json(value)
     if len(data) > STRING_BYTES_MAX:
         match status.overflow:

@@ -53,7 +53,7 @@ def handle(request: OffsetFetchRequest, context: RequestContext) -> HandlerResul
 
 
 async def _handle_slowly(request: OffsetFetchRequest, context: RequestContext) -> EncodedResponse:
-    """Works in time slices, because lag monitors request all groups every few seconds."""
+    """Fetches many groups in time slices, because lag monitors request all groups every few seconds."""
     response = LongResponse(OffsetFetchResponse(), context.api_version, context.node.clock)
     for groups in slices(request.groups, GROUPS_AT_ONCE):
         responses = gather_results([_fetch(group, request.require_stable, context) for group in groups])
@@ -130,7 +130,7 @@ def _error_result(topic: RequestTopic, code: ErrorCode, uses_ids: bool = True) -
 
 
 def _with_ids(fetched: list[ResponseTopic], topics: TopicsImage) -> list[ResponseTopic]:
-    """Deleted topics have no id, so they are omitted."""
+    """Fills in the ids of the topics. Deleted topics have no id, so they are omitted."""
     named = []
     for topic in fetched:
         image = topics.by_name.get(topic.name)

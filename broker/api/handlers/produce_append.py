@@ -34,7 +34,7 @@ _REFUSED_BY_THE_LOG: Final = frozenset(
         ErrorCode.INVALID_TXN_STATE,
     }
 )
-"""For these errors the partition's result includes the log start offset, as in Kafka."""
+"""The errors for which a partition's result includes the log start offset, as in Kafka."""
 _NO_FAILURES: Final = frozenset(
     {
         ErrorCode.NOT_LEADER_OR_FOLLOWER,
@@ -82,7 +82,7 @@ class PartitionAppend:
         """Proves to the log that the coordinator has the partition in the transaction."""
         self.wait_queue: OffsetQueue | None = None
         self.wait_offset = 0
-        """The response waits in the queue, if there is one, until this offset is reached."""
+        """The offset that the response waits for in `wait_queue`, if that is set."""
 
     @property
     def is_transactional(self) -> bool:

@@ -1,4 +1,6 @@
-"""Remembers the batches that their topic does not accept, unless the producer can split them and try again."""
+"""Records oversized and invalid batches in the table of refusals. An oversized batch is left out if its producer can
+split it and try again.
+"""
 
 from __future__ import annotations
 

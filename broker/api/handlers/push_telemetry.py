@@ -18,7 +18,7 @@ from protocol.messages.push_telemetry import PushTelemetryRequest, PushTelemetry
 from protocol.records.compression import DecompressionLimitError, decompress
 
 LANE: Final = "telemetry"
-"""A separate thread, so that client metrics delay only each other."""
+"""The executor lane that parses client metrics. It is separate, so that client metrics delay only each other."""
 _LABELS: Final = ("client_id", "client_instance_id", "client_software_name", "client_software_version")
 
 

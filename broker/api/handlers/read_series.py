@@ -1,4 +1,6 @@
-"""The call `ReadSeries` of the private API. Each topic and group needs Describe, as does the cluster for the node."""
+"""Handles the private API's call `ReadSeries`, which returns time series. The sender needs Describe on each topic and
+group, and on the cluster for the node's own series.
+"""
 
 from __future__ import annotations
 

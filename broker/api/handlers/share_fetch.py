@@ -60,7 +60,7 @@ def _check(request: ShareFetchRequest) -> None:
 
 
 def _refuse_after_wait(max_wait_ms: int) -> Deferred[ShareFetchResponse]:
-    """Members retry immediately after this error, so it is delayed like an empty fetch."""
+    """Responds with SHARE_SESSION_LIMIT_REACHED after `max_wait_ms`, because members retry that error immediately."""
     response: Deferred[ShareFetchResponse] = Deferred()
     refusal = ShareFetchResponse(error_code=ErrorCode.SHARE_SESSION_LIMIT_REACHED)
     timer = asyncio.get_running_loop().call_later(max(max_wait_ms, 0) / 1000, response.give, refusal)
@@ -83,7 +83,9 @@ def _fetch(request: ShareFetchRequest, session: ShareSession, context: RequestCo
 
 
 def _when_both(acknowledged: Acknowledgements, fetch: ShareFetch | None) -> Deferred[None]:
-    """At least one of the two must be pending. A disconnect cancels the fetch, but not the acknowledgements."""
+    """Returns a Deferred that completes when both the acknowledgements and the fetch are done. At least one of them
+    must be pending. A disconnect cancels the fetch, but not the acknowledgements.
+    """
     both: Deferred[None] = Deferred()
 
     def one_done(_: object) -> None:

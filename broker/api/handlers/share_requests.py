@@ -43,7 +43,7 @@ def has_acknowledgements(request: ShareRequest) -> bool:
 
 
 def acknowledge(request: ShareRequest, session: ShareSession, context: RequestContext) -> Acknowledgements:
-    """Applies the acknowledgements of a request. The last request of a session then closes it."""
+    """Applies the acknowledgements of a request. If it is the session's final request, the session is then closed."""
     outcome, topics = Acknowledgements(), context.node.metadata.image.topics.by_id
     has_any = has_acknowledgements(request)
     for requested in request.topics if has_any or isinstance(request, ShareAcknowledgeRequest) else ():
@@ -71,7 +71,7 @@ def acknowledge(request: ShareRequest, session: ShareSession, context: RequestCo
 
 
 def fill_in(response: Any, topic_class: Any, responses: dict[PartitionId, Any], context: RequestContext) -> None:
-    """Puts the partitions into a response of either API, and names the leaders of those that have moved."""
+    """Adds the partitions to a ShareFetch or ShareAcknowledge response, with the new leaders of any that have moved."""
     topics: dict[Uuid, Any] = {}
     leaders = None
     for (topic_id, partition), data in responses.items():

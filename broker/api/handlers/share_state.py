@@ -26,7 +26,9 @@ def handle(request: Any, context: RequestContext) -> HandlerResult:
     response = Deferred[Message]()
 
     def take(key: SharePartitionKey, result: StateResult) -> None:
-        """All calls for a key share one result, so an error is never overwritten."""
+        """Stores the result of one call, and responds after the last. Calls for the same key share one result, in which
+        an error is never overwritten.
+        """
         nonlocal open_count
         open_count -= 1
         if not results[key].error:

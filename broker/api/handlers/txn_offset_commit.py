@@ -22,7 +22,7 @@ from protocol.errors import ErrorCode
 from protocol.messages.txn_offset_commit import TxnOffsetCommitRequest, TxnOffsetCommitResponse
 
 LOADING_VERSION: Final = 2
-"""Older producers may crash on COORDINATOR_LOAD_IN_PROGRESS (KAFKA-7296)."""
+"""The first version that may get COORDINATOR_LOAD_IN_PROGRESS. Older producers may crash on it (KAFKA-7296)."""
 ABORTABLE_VERSION: Final = 4
 ADDING_VERSION: Final = 5
 TOPIC_ID_VERSION: Final = 6
