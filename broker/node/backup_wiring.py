@@ -47,7 +47,11 @@ def new_backup_service(
     links: BrokerLinks,
     choices: Callable[[], Choices],
 ) -> BackupService:
-    """Raises StartupError. Nobody else may use `freshness`: a shared request could be older than the cut."""
+    """Creates the broker's backup service, or raises StartupError if the backup URL is invalid.
+
+    `freshness` must be for the backup alone: a shared metadata check could have begun before the backup chose its
+    offsets.
+    """
     try:
         location = parse_url(config.barnabas_backup_url or "")
     except InvalidLocationError as error:

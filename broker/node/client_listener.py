@@ -1,4 +1,4 @@
-"""Describes the listener through which applications reach a generated node."""
+"""Describes the listener that applications connect to, on a node that `barnabas init` or `join` has set up."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from protocol.extensions.client_access import CLIENTS_LISTENER, ClientListener
 from protocol.sasl.scram import SCRAM_SHA_512
 
 ISSUERS_MAX: Final = 8
-"""More may not fit into an entry of DescribeConfigs."""
+"""The most certificate issuers that are reported. More may not fit into a DescribeConfigs entry."""
 
 
 class ListenerReport(NamedTuple):
     listener: ClientListener | None = None
     is_certificate_invalid: bool = False
-    """Whether it lacks the advertised name or a trusted issuer."""
+    """Whether the listener's certificate lacks the advertised host name or a trusted issuer."""
 
 
 def inspect_client_listener(config: NodeConfig, security_of: Callable[[Endpoint], ListenerSecurity]) -> ListenerReport:

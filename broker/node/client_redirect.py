@@ -22,7 +22,9 @@ logger = logging.getLogger(__name__)
 METADATA_DELAY_S: Final = 1.0
 FIRST_INTERVAL_S: Final = 3.0
 FIRST_PHASE_S: Final = 20.0
-"""The others have taken over by then, if they ever will."""
+"""How long connections are closed at the shorter interval, `FIRST_INTERVAL_S`. By then other brokers have taken over,
+if they ever will.
+"""
 INTERVAL_S: Final = 10.0
 
 
@@ -67,6 +69,8 @@ class ClientRedirect:
                 each.close_for("this broker is cut off from the cluster")
 
     def _is_internal(self, connection: Connection) -> bool:
-        """Other nodes and commands such as `doctor` have chosen this broker, so they may stay unless they wait."""
+        """Whether the connection is from another node or from a command such as `doctor`. These have chosen this broker
+        on purpose, so they stay connected unless one of their requests is waiting.
+        """
         is_inter_broker = connection.listener_name in ("", self._services.config.inter_broker_listener_name)
         return is_inter_broker and connection.client_software_name == SOFTWARE_NAME

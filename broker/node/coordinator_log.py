@@ -29,7 +29,7 @@ ACKS_LEADER: Final = 1
 
 
 class CoordinatorLog:
-    """A PartitionWriter."""
+    """Gives a coordinator access to the local replicas of its internal topic. Implements `PartitionWriter`."""
 
     def __init__(
         self,
@@ -40,7 +40,7 @@ class CoordinatorLog:
         *,
         required_acks: int = ACKS_LEADER,
     ) -> None:
-        """`is_metadata_current` checks that this node's metadata is up to date."""
+        """Creates the writer. `is_metadata_current` checks that this node's metadata is up to date."""
         assert required_acks in (ACKS_LEADER, ACKS_ALL)
         self._is_metadata_current = is_metadata_current
         self._replicas = replicas

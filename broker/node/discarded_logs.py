@@ -77,8 +77,11 @@ def find_partition(image: MetadataImage, name: TopicPartition) -> PartitionRegis
 def select_discarded(
     choice: HistoryChoice, image: MetadataImage, node_id: int, logs: Iterable[LogFolder]
 ) -> list[LogFolder]:
-    """Returns the logs to copy again. Raises StartupError unless the metadata is the kept one, and is ahead of all of
-    them. Logs that it does not assign to this broker become stray at any start."""
+    """Returns the logs that must be set aside and copied again after `barnabas keep-history`.
+
+    Raises StartupError unless the metadata is from the kept history, and has a later leader epoch than each log. Logs
+    that the metadata does not assign to this broker are left out, because any start marks them as stray.
+    """
     if count_choices(image.offset) < choice.choices_min:
         raise StartupError(f"`barnabas keep-history` has run on this node, but not on the chosen one. {_REPEAT}")
     discarded = []
@@ -99,7 +102,7 @@ def select_discarded(
 
 
 def describe_missing_space(logs: Sequence[LogFolder], free_bytes: Mapping[str, int]) -> str | None:
-    """Returns the problem if a directory has no room for a second copy of its logs."""
+    """Returns an error message if a log directory has no room for a second copy of its logs, otherwise None."""
     needed = Counter[str]()
     for log in logs:
         needed[log.log_dir] += log.size
@@ -121,7 +124,9 @@ def set_logs_aside(
     directories: LogDirectories,
     environment: Environment,
 ) -> None:
-    """Waits for the disk. Raises StartupError before it changes anything."""
+    """Renames the logs of the discarded history as stray, so that they are copied again. Blocks on disk I/O. Raises
+    StartupError before it changes anything.
+    """
     files = environment.files
     for directory in directories.offline:
         raise StartupError(

@@ -26,13 +26,13 @@ class DiskForecast:
         return len(self._samples) > WINDOW_S / STEP_S / 2 and self._samples[-1][0] - self._samples[0][0] >= WINDOW_S
 
     def add(self, now_s: float, free_bytes: int) -> None:
-        """Takes a sample every STEP_S."""
+        """Adds a sample of the disk's free space. Call this every STEP_S."""
         self._samples.append((now_s, free_bytes))
         while len(self._samples) > 1 and now_s - self._samples[1][0] >= WINDOW_S:
             self._samples.popleft()
 
     def predict_full_in_s(self) -> float | None:
-        """Returns None if the disk will not fill. It needs `has_history`."""
+        """Returns the predicted seconds until the disk is full, or None if it will not fill. Requires `has_history`."""
         from statistics import linear_regression  # Only a node that has run for a day needs it.
 
         now_s, free_bytes = self._samples[-1]

@@ -65,15 +65,16 @@ class FormatOptions(NamedTuple):
     no_initial_controllers: bool = False
     add_scram: Sequence[str] = ()
     directory_id: Uuid | None = None
-    """For the metadata directory, if others know it already."""
+    """The directory id to give the metadata directory, if other nodes already know it. By default it is random."""
 
 
 def format_directories(
     config: NodeConfig, options: FormatOptions, files: Files, random: Random, now_ms: int
 ) -> list[str]:
-    """Formats those of the node's directories that are not formatted, and returns lines that say so.
+    """Formats the node's unformatted directories, and returns the lines to print about them.
 
-    Raises FormatError or OSError."""
+    Raises FormatError or OSError.
+    """
     if not options.cluster_id:
         raise FormatError("The cluster id is missing.")
     voters = initial_voters(config, options, random)
@@ -119,7 +120,9 @@ def _write_snapshot(files: Files, directory: str, content: bytes) -> None:
 def _users(
     passwords: Mapping[str, str], texts: Sequence[str], version: MetadataVersion, random: Random
 ) -> list[VersionedRecord]:
-    """`passwords` are from the settings. `texts` are from --add-scram, and win for the same user."""
+    """Returns the metadata records for the initial SCRAM users. `passwords` are from the settings. `texts` are the
+    arguments of --add-scram, and take precedence for the same user.
+    """
     from broker.security.initial_users import credential_records  # few clusters begin with users
     from broker.security.scram_arguments import ScramArgumentError, credential_record
 

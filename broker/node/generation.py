@@ -17,13 +17,15 @@ from storage.files import Files
 
 class NodeGeneration:
     def __init__(self, log: KafkaMetadataLog, stored: str, image: Callable[[], MetadataImage]) -> None:
-        """`stored` is the result of `read_generation`."""
+        """Starts with the generation `stored`, which is the result of `read_generation`."""
         self._log = log
         self._known = stored
         self._image = image
 
     def __call__(self) -> str:
-        """A node that had no metadata adopts the generation of the first that it receives."""
+        """Returns the id of the restore that this node's data comes from. A node that had no metadata adopts the
+        generation of the first metadata that it receives.
+        """
         if self._known == UNKNOWN and self._log.end_offset > 0:
             # Beyond the gap, a missing setting proves nothing: Apache Kafka drops the settings that it does not know.
             is_original = self._log.end_offset % HISTORY_OFFSETS < METADATA_OFFSET_GAP

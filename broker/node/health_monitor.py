@@ -1,4 +1,5 @@
-"""Collects a broker's evidence about its disks and its peers, and reacts to what the broker can see by itself.
+"""Monitors a broker's disks and its connections to peers, reports them to the controller, and reacts to the problems
+that the broker can detect by itself.
 
 The controller decides who leads (`broker/controller/impairment.py`). All ages begin anew after a stall of the event
 loop, so a process that lacks CPU time blames neither its disk nor its peers.
@@ -46,7 +47,9 @@ class HealthMonitor:
         self._probed_cluster: ClusterImage | None = None
         self._probed_voters: VoterSet | None = None
         self._failing_disks: dict[str, float] = {}
-        """The disks that have made this broker impaired, and when each was last seen waiting for a call."""
+        """The disks that have made this broker impaired, each with the last time that it had a slow write or sync
+        pending.
+        """
         self._log_throttle = LogThrottle(LOG_INTERVAL_S)
         self._jobs = PeriodicJobs()
         self.redirect = ClientRedirect(broker.server, services)
@@ -67,7 +70,9 @@ class HealthMonitor:
         return impairment is not None and impairment.node == self._services.config.node_id
 
     def should_ask_elsewhere(self, connection: Connection) -> bool:
-        """Unlike one that is only cut off, an impaired broker knows that others run and have newer metadata."""
+        """Whether the client should look for coordinators on another broker, because this one is cut off and impaired.
+        Being impaired proves that other brokers are running and have newer metadata.
+        """
         return self.redirect.applies_to(connection) and self.is_impaired
 
     def find_metadata_delay_s(self, connection: Connection) -> float:
@@ -77,7 +82,9 @@ class HealthMonitor:
         return HealthStatus(self._build_report(), self._broker.lifecycle.impairment)
 
     def report_for_controller(self) -> HealthReport | None:
-        """Without this broker's report, the controller finds no broker impaired."""
+        """Returns the health report for the controller, or None if failover from impaired brokers is disabled. Without
+        this broker's report, the controller finds no broker impaired.
+        """
         return self._build_report() if self._is_enabled else None
 
     @property
@@ -92,7 +99,9 @@ class HealthMonitor:
         return HealthReport(self._describe_disks(), listeners, int(min(responsive_s, accepting_s) * 1000))
 
     def _describe_disks(self) -> tuple[DiskHealth, ...]:
-        """A directory that has failed has no replicas left, so its disk no longer matters."""
+        """Returns the health of each online directory's disk. A failed directory has no replicas left, so its disk no
+        longer matters.
+        """
         offline = {each.path for each in self._broker.replicas.directories.offline}
         responsive_s = self._loop_monitor.responsive_s
         return tuple(timer.describe(responsive_s) for path, timer in self._timers.items() if path not in offline)
@@ -106,8 +115,11 @@ class HealthMonitor:
         self.redirect.update(is_cut_off=self._is_enabled and self._is_cut_off())
 
     def _find_impaired_brokers(self) -> set[int]:
-        """The verdict arrives after the leaderships that it moves, and a consumer keeps its read replica for minutes.
-        So this broker's own probes count too: if they are wrong, a consumer only reads from the leader."""
+        """Returns the brokers that consumers should not be sent to as read replicas.
+
+        The controller's decision arrives after the leaderships that it moves, and a consumer keeps its read replica for
+        minutes. So this broker's own probes count too: if they are wrong, a consumer only reads from the leader.
+        """
         impairment = self._broker.lifecycle.impairment
         found = self._probes.find_closed_peers() | (set() if impairment is None else {impairment.node})
         if not found:
@@ -125,7 +137,9 @@ class HealthMonitor:
             self._probes.update(cluster, find_targets(cluster, voters, self._services.config))
 
     def _check_disks(self) -> bool:
-        """Returns whether one has stalled."""
+        """Logs hung disks, and suspends fetching for replicas on stalled ones. Returns whether any disk is stalled or
+        failing.
+        """
         disks = self._describe_disks()
         for disk in disks:
             if disk.is_hung() and self._log_throttle.is_due(disk.path, self._services.clock.monotonic()):
@@ -150,7 +164,9 @@ class HealthMonitor:
         self._failing_disks = {path: slow_s for path, slow_s in self._failing_disks.items() if slow_s > since_s}
 
     def _may_have_missed_metadata(self) -> bool:
-        """Unlike `_is_cut_off`, this holds before another broker can have taken over, or soon after."""
+        """Whether this broker has recently heard from neither the quorum leader nor its followers. This becomes true
+        earlier than `_is_cut_off`: before another broker can have taken over, or soon after.
+        """
         is_silent = self._raft.leader_silence_s >= self._services.config.broker_session_timeout_ms / 1000 / 2
         return is_silent and self._has_lost_followers()
 
@@ -160,7 +176,9 @@ class HealthMonitor:
         return impairment is not None and self.is_impaired and not impairment.can_follow
 
     def _find_unneeded_replicas(self) -> set[Replica]:
-        """A failing disk may finish a sync now and then. Its replicas then follow only where the ISR is too small."""
+        """Returns the replicas on failing disks whose ISR is large enough without them. They stop following, because a
+        failing disk may finish a sync now and then and so rejoin the ISR.
+        """
         unneeded: set[Replica] = set()
         if not self._failing_disks:
             return unneeded

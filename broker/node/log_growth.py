@@ -1,4 +1,4 @@
-"""Estimates how much more of a disk the logs take before retention stops their growth. Pure."""
+"""Estimates how much more disk space the logs will use before retention stops their growth. Pure."""
 
 from __future__ import annotations
 
@@ -13,7 +13,9 @@ if TYPE_CHECKING:
 DAY_S: Final = 86_400
 STEPS_PER_DAY: Final = 24
 OVERSHOOT: Final = 0.05
-"""A log may exceed its estimated limit by this share, because retention runs only periodically and traffic varies."""
+"""The fraction by which a log may exceed its estimated maximum size, because retention runs only periodically and
+traffic varies.
+"""
 
 
 class LogSample(NamedTuple):
@@ -47,7 +49,9 @@ class LogHistory:
         return self._sizes[-1] - self._sizes[0]
 
     def estimate_headroom(self) -> float | None:
-        """Returns by how much the log will still grow; None if retention does not limit it, or evidently fails to."""
+        """Returns the number of bytes by which the log will still grow. None if retention does not limit the log, or
+        evidently fails to.
+        """
         config = self.config
         daily = sum(self._appended) * STEPS_PER_DAY / max(1, len(self._appended))
         if not daily or config.is_start_frozen or not config.deletes_old_segments:
@@ -63,7 +67,9 @@ class LogHistory:
 
 
 class LogGrowth:
-    """Takes STEPS_PER_DAY samples a day: `add_log` for each log of the disk, and then `finish_sample`."""
+    """Estimates the growth of all logs on one disk. To take a sample, call `add_log` for each log and then
+    `finish_sample`, STEPS_PER_DAY times a day.
+    """
 
     def __init__(self) -> None:
         self._logs: dict[Hashable, LogHistory] = {}
@@ -72,7 +78,7 @@ class LogGrowth:
         self._headroom = 0.0
         self._limited_growth = 0
         self.earliest_full_in_s = 0.0
-        """The disk is not full sooner, if the last day's traffic continues."""
+        """A lower bound for the seconds until the disk is full, if the last day's traffic continues."""
 
     def add_log(self, name: Hashable, sample: LogSample) -> None:
         if (history := self._logs.get(name)) is None:

@@ -29,7 +29,7 @@ from storage.identity import read_meta_properties
 from storage.leftovers import base_offsets_of
 
 OF_FORMATTING: Final = frozenset({file_name(BOOTSTRAP_SNAPSHOT_ID)})
-"""The files with which a metadata log begins, before a node has run."""
+"""The files that formatting puts into the metadata log's directory, before the node has ever run."""
 
 _NAMED_MAX = 3
 
@@ -37,7 +37,8 @@ _NAMED_MAX = 3
 def problem_with_lost_metadata(
     config: NodeConfig, directories: Iterable[str], files: Files, *, begins_quorum: bool = False
 ) -> str | None:
-    """Returns why a controller must not begin in these directories; None if it may.
+    """Returns an error message if a controller must not start because these directories have topics but no metadata
+    log. Otherwise returns None.
 
     With `begins_quorum` its operator says that it is one of the first voters. Otherwise the configuration tells whether
     others may have the metadata.
@@ -60,10 +61,10 @@ def problem_with_lost_metadata(
 
 
 def problem_with_unknown_topics(directories: LogDirectories, topics: TopicsImage) -> str | None:
-    """Returns why a broker of a cluster with ZooKeeper must not continue in this cluster; None if it may.
+    """Returns an error message if a broker from a ZooKeeper cluster has joined the wrong cluster, otherwise None.
 
-    It must not if the cluster does not know a single one of its topics. These are compared by id, since any cluster has
-    a topic for offsets. Kafka before 2.8 gave topics no id.
+    The cluster is the wrong one if it knows none of the broker's topics. Topics are compared by id, since any cluster
+    has a topic for offsets. Kafka before 2.8 gave topics no id.
     """
     for each in directories.logs.values():
         topic = topics.by_name.get(each.topic_partition.topic)
@@ -113,9 +114,10 @@ def _is_of_zookeeper(files: Files, directory: str) -> bool:
 
 
 def _topics(files: Files, directory: str) -> list[str]:
-    """Returns the names of directories with a log in them.
+    """Returns the names of the partition folders in a log directory that contain segments.
 
-    There are none in a directory that fails; it is left out later."""
+    The list is empty for a directory that cannot be read. Such a directory is taken offline later.
+    """
     try:
         return [entry for entry in sorted(files.list_dir(directory)) if _is_log(files, directory, entry)]
     except OSError:

@@ -25,7 +25,7 @@ logger = logging.getLogger(__name__)
 state_change_logger = logging.getLogger(STATE_CHANGE_LOGGER)
 
 LINES_MAX: Final = 10
-"""Up to this many simultaneous changes of one kind get a line each."""
+"""The most simultaneous changes of one kind that are logged individually. More are summarized in one line."""
 VALUE_MAX: Final = 200
 
 _KINDS: Final = {
@@ -91,7 +91,7 @@ def _log_partition_states(delta: TopicsDelta) -> None:
 
 
 def _log_ignored_settings(configs: ConfigsImage) -> None:
-    """Logs the settings of topics and groups that this node keeps for Apache Kafka, and does not follow."""
+    """Warns about topic and group settings that are stored for compatibility with Apache Kafka, but have no effect."""
     holders: dict[str, list[str]] = {}
     for resource, config in configs.resources.items():
         keys = {ResourceType.TOPIC: TOPIC_KEYS, ResourceType.GROUP: GROUP_KEYS}.get(resource.type, {})

@@ -1,6 +1,7 @@
 """Checks the metadata log and its snapshots while the node runs.
 
-The node has the metadata in memory, so it needs no other one: it writes a new snapshot, and deletes all before it.
+A repair needs no other node, because the metadata is in memory: the node writes a new snapshot, and deletes all
+older files.
 """
 
 from __future__ import annotations
@@ -72,7 +73,9 @@ class MetadataScrubber:
         )
 
     async def scrub(self) -> bool:
-        """Returns whether the files are intact, or are so again."""
+        """Checks the metadata log and its snapshots, and replaces damaged files with a new snapshot. Returns whether
+        the files are intact afterwards.
+        """
         async with self._lock:
             log = self._log
             # A truncation or a deletion during the first check looks like damage.

@@ -24,7 +24,7 @@ class MigratedIdentity:
         self._task: asyncio.Future[None] | None = None
 
     def settle(self, layers: ConfigLayers) -> None:
-        """Checks in the dynamic configuration whether the migration is final."""
+        """Replaces the old meta.properties files, once the dynamic configuration shows that the migration is final."""
         if layers.effective.barnabas_compatible_release is None and self._task is None:
             self._task = self._environment.executor.run(self._keep)
 

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 CHECK_INTERVAL_S: Final = 2.0
 ALONE_WAIT_S: Final = 10.0
-"""How long a store that hangs delays the first start of a single node."""
+"""The longest time that an unresponsive backup store delays the first start of a single node."""
 _KEY: Final = "backup without data"
 _REMEDY: Final = (
     ". It joins the cluster if that still runs. If all disks are lost, stop the nodes, empty their directories, and "
@@ -39,7 +39,9 @@ _REMEDY: Final = (
 async def allow_new_cluster_without_backup(
     url: str, config: NodeConfig, quorum: QuorumMember, environment: Environment
 ) -> None:
-    """Runs until the node has metadata, or may create a cluster. Raises StartupError."""
+    """Lets a controller without metadata create a new cluster once it is known that no backup is in the way. Keeps
+    checking until then, or until the node receives metadata. Raises StartupError for an invalid URL.
+    """
     try:
         location = parse_url(url)
     except InvalidLocationError as error:

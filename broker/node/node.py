@@ -90,7 +90,7 @@ class StatusServer(Protocol):
     """The HTTP server for metrics, health and readiness."""
 
     async def start(self) -> None:
-        """Starts listening. It responds in every state of the node."""
+        """Starts listening for HTTP requests. The server responds in every state of the node."""
         ...
 
     def close(self) -> None: ...
@@ -115,12 +115,14 @@ class Node:
         *,
         gateway: Gateway | None,
     ) -> None:
-        """`security` is passed in if it was created earlier to report configuration errors."""
+        """Creates a node without starting it. Pass `security` if it was created earlier to report configuration
+        errors.
+        """
         self.gateway = gateway
         self._config = config
         self._environment = environment
         self.failed = asyncio.Event()
-        """Set when the node cannot continue; stop it then."""
+        """An event that is set when the node cannot continue. The node's owner must then stop it."""
         self._given_security = security
         self.listeners = NodeListeners(config, lambda endpoint: self.security.incoming(endpoint))
         self._fault: BaseException | None = None
@@ -132,7 +134,7 @@ class Node:
         self._has_replicas = False
         self._is_stopping = False
         self.is_wired = False
-        """Whether all parts are made. They may not have started yet."""
+        """Whether all of the node's components have been created. They may not have started yet."""
         self.election_counts = ElectionCounts(config.node_id)
         self._out_of_sync = OutOfSyncReplicas(config.node_id)
         self.loop_monitor = LoopMonitor(environment.clock, thread_cpu_s)
@@ -265,7 +267,7 @@ class Node:
         await environment.executor.run(set_logs_aside, choice, image, self._config, self.directories, environment)
 
     def _refuse_lost_quorum(self) -> None:
-        """Raises StartupError if the quorum consists of this node alone, and does not know it as its voter.
+        """Raises StartupError if this node is the quorum's only member, but the metadata does not list it as the voter.
 
         The node would then wait for itself forever.
         """
@@ -365,7 +367,9 @@ class Node:
         self.broker.replica_publisher.foresee(self.quorum.loader.image)
 
     async def _register(self, incarnation: Uuid, *, is_clean: bool) -> None:
-        """Registers the broker with what its logs provably have kept. Single replicas then give up their lost ends."""
+        """Registers the broker with the controller, and reports which logs provably lost no records. Partitions with a
+        single replica then accept the loss of any missing records at the end of their logs.
+        """
         broker = self.broker
         loader = self.quorum.loader
         executor = self._environment.executor
@@ -439,14 +443,14 @@ class Node:
             replayed.cancel()
 
     async def _until_loaded(self, condition: Callable[[], bool]) -> None:
-        """Waits until the metadata that was loaded fulfils the condition."""
+        """Waits until `condition` is true, checking it whenever the metadata loader has caught up."""
         fulfilled = asyncio.Event()
         self.quorum.loader.add_rest_listener(lambda: fulfilled.set() if condition() else None)
         if not condition():
             await fulfilled.wait()
 
     async def _unless_failed(self, work: Awaitable[T]) -> T:
-        """Returns the result of `work`, or raises the fault that came before it."""
+        """Awaits `work` and returns its result. If the node has a fault first, raises that fault instead."""
         task = asyncio.ensure_future(work)
         try:
             await asyncio.wait((task, self._faulted), return_when=asyncio.FIRST_COMPLETED)
@@ -535,7 +539,9 @@ class Node:
             self._down.callback(recorder.stop)
 
     def _is_in_contact(self) -> bool:
-        """Unlike readiness, it holds while a change of the metadata is being replayed."""
+        """Whether the broker is started, unfenced and in contact with the quorum leader. Unlike readiness, this stays
+        true while a metadata change is being replayed.
+        """
         is_cut_off = self.quorum.raft.leader_silence_s * 1000 > self._config.broker_session_timeout_ms
         return not is_cut_off and self._why_broker_not_ready() is None
 
@@ -657,8 +663,9 @@ class Node:
     # ---- down
 
     async def stop(self) -> None:
-        """Stops all parts in order. It may be called for a node that has started only half way. Raises
-        StorageError if a disk fails meanwhile."""
+        """Stops all components in order, even if the node has only partly started. Raises StorageError if a disk fails
+        meanwhile.
+        """
         self._is_stopping = True
         known = self._list_disk_failures()
         await self._down.aclose()
@@ -749,7 +756,7 @@ _REFUSALS = (
 
 
 def new_authorizer(config: NodeConfig, on_denied: DenialListener | None) -> Authorizer | None:
-    """Returns None if authorization is disabled."""
+    """Returns the node's authorizer, or None if authorization is disabled."""
     if not has_authorizer(config):
         return None
     from broker.security.authorizer import Authorizer  # only needed with an authorizer

@@ -49,7 +49,9 @@ class NodeListeners:
     def __init__(
         self, config: NodeConfig, security: Callable[[Endpoint], ListenerSecurity] = lambda endpoint: OPEN
     ) -> None:
-        """`security` returns a listener's TLS and SASL settings. It may raise CredentialsError."""
+        """Creates the listeners without binding them. `security` returns a listener's TLS and SASL settings, and may
+        raise CredentialsError.
+        """
         self._config = config
         self._security = security
         self._bound: dict[str, list[socket.socket]] = {}
@@ -131,7 +133,9 @@ class NodeListeners:
         task.add_done_callback(self._tasks.discard)
 
     def _bind(self, endpoint: Endpoint, backlog: int | None = None) -> None:
-        """With a `backlog` the kernel takes connections from now on."""
+        """Binds the sockets of one listener. With a `backlog` they also start listening, so that the kernel queues
+        connections from now on.
+        """
         sockets = bind_all(endpoint.host, endpoint.port)
         if _serves_localhost(endpoint, self._config):
             sockets += bind_ipv6_loopback(sockets[0].getsockname()[1])
@@ -181,7 +185,7 @@ class NodeListeners:
 
 
 def server_limits(config: NodeConfig) -> ServerLimits:
-    """Returns the limits of a server, except those of connections, which change while the node runs."""
+    """Returns a server's fixed limits. The connection limits are separate, because they can change at run time."""
     default = ServerLimits()
     memory_bytes, is_backlog_set = config.queued_max_request_bytes, "socket.listen.backlog.size" in config.original
     return ServerLimits(
@@ -228,7 +232,9 @@ def _listener_limits(config: NodeConfig, room: int) -> Iterator[tuple[str, Liste
 
 
 def _serves_localhost(endpoint: Endpoint, config: NodeConfig) -> bool:
-    """Whether a listener also takes ::1. Not with ACLs: those for the host 127.0.0.1 would no longer match."""
+    """Whether a single node's listener on 127.0.0.1 should also listen on ::1. It does not with an authorizer, because
+    ACLs for the host 127.0.0.1 would no longer match.
+    """
     is_for_clients = endpoint.host == "127.0.0.1" and endpoint not in config.controller_listeners
     return is_for_clients and is_single_node(config) and not config.authorizer_class_name
 
@@ -250,7 +256,9 @@ def _set_options(bound: socket.socket, config: NodeConfig) -> None:
 
 
 def _set_buffer_size(bound: socket.socket, option: int, size: int) -> None:
-    """Sets the size, or as much of it as the system allows: Linux takes any number for that, and macOS refuses."""
+    """Sets a socket buffer to `size`, or to as much as the system allows. Linux caps a size that is too large, but
+    macOS rejects it.
+    """
     try:
         bound.setsockopt(socket.SOL_SOCKET, option, size)
     except OSError as error:

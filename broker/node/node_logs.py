@@ -31,7 +31,7 @@ from storage.reserving_files import with_reserves
 logger = logging.getLogger("broker.node.node")
 
 LOADED_AT_ONCE: Final = 32
-"""Logs that one executor call opens or closes."""
+"""The number of logs that one executor call opens or closes."""
 NO_EPOCH: Final = -1
 
 
@@ -43,7 +43,9 @@ class NodeLogs:
         self.timers = {path: DiskTimer(path, environment.clock.monotonic) for path in paths}
         files = with_reserves(with_timers(environment.files, self.timers), self.spaces)
         self.environment = environment = environment._replace(files=files)
-        """The environment for all parts that write to these directories."""
+        """The environment that all components must use to write to these directories. Its file operations are timed,
+        and can use the disks' reserved space.
+        """
         self._open_segments = OpenSegments.with_files(segment_files_max(raise_descriptor_limit()), _warn_of_file_limit)
         settings = LogSettings(
             self._open_segments,
@@ -54,7 +56,9 @@ class NodeLogs:
             environment.files, config.log_dirs, settings=settings, spaces=self.spaces, new_uuid=environment.random.uuid
         )
         self._metadata_directories = self.directories
-        """Differs from `directories` if metadata.log.dir is not in log.dirs."""
+        """The log directories that include the metadata log's. This is `directories`, unless metadata.log.dir is
+        outside log.dirs.
+        """
         self.cluster_id = ""
         self.previous_broker_epoch = NO_EPOCH
         """The broker epoch of the previous run, if it shut down cleanly."""
@@ -85,8 +89,9 @@ class NodeLogs:
         self.previous_broker_epoch = NO_EPOCH if epoch is None else epoch
 
     def _refuse_other_metadata_logs(self) -> None:
-        """Raises DirectoryError where another directory has a metadata log: where log.dirs has changed its order, say,
-        the node must not begin with new metadata beside the old."""
+        """Raises DirectoryError if a directory other than metadata.log.dir has a metadata log. This can happen when
+        log.dirs is reordered, and the node must not then start with new metadata beside the old.
+        """
         metadata_log_dir = self._config.metadata_log_dir
         for directory in self.directories.online:
             elsewhere = directory.file(METADATA_DIRECTORY)
@@ -103,8 +108,9 @@ class NodeLogs:
         return directory_id
 
     async def load(self, config_of: Callable[[str], LogConfig], threads: int) -> None:
-        """Opens the logs of all partitions, and recovers those that were not left cleanly. `threads` work on each
-        directory."""
+        """Opens the logs of all partitions, and recovers those that were not closed cleanly. `threads` is the number of
+        threads per log directory.
+        """
         clock, executor, directories = self.environment.clock, self.environment.executor, self.directories
         now_ms, started_s = clock.wall_ms(), clock.monotonic()
         jobs = await executor.run(directories.begin_load, config_of, now_ms)
@@ -133,8 +139,9 @@ class NodeLogs:
         self._open_segments.is_given_up = True
 
     async def close(self, broker_epoch: int) -> bool:
-        """Flushes and closes all logs, marks the directories as left cleanly in that epoch, and gives up the locks.
-        Returns whether every log was flushed."""
+        """Flushes and closes all logs, records a clean shutdown in `broker_epoch`, and releases the directory locks.
+        Returns whether every log was flushed.
+        """
         executor, directories = self.environment.executor, self.directories
         jobs = directories.begin_close(self.environment.clock.wall_ms())
         await asyncio.gather(*(executor.run(_run_jobs, part) for part in slices(jobs, LOADED_AT_ONCE)))

@@ -64,13 +64,15 @@ class _SecuredListener:
         self.outgoing: Outgoing | None = None
         self.is_between_brokers = False
         self.load_controller_state: Callable[[dict[str, str]], TlsState | None] | None = None
-        """Set if the node reaches other controllers by this listener. It stands in for a missing `incoming`."""
+        """A function that loads the listener's TLS state if the node has no `incoming` side for it. It is set only for
+        the listener through which the node reaches other controllers.
+        """
         self.controller_state: TlsState | None = None
-        """The TLS state with which it reaches them."""
+        """The TLS keys and certificates with which the node connects to controllers."""
         self.expires_ms = math.inf
-        """When the certificate of that state expires."""
+        """When the certificate in `controller_state` expires."""
         self.overdue_ms = math.inf
-        """When it or its CA should have been renewed."""
+        """When the certificate in `controller_state`, or its CA, becomes overdue for renewal."""
 
     def adopt_controller_state(self, state: TlsState | None) -> None:
         self.controller_state = state
@@ -85,7 +87,7 @@ class _SecuredListener:
         return [CertificateExpiry(self.name, *each) for each in find_expiries(state.stores)]
 
     def renew(self, properties: dict[str, str], *, only_check: bool = False) -> None:
-        """Reloads the stores. On CredentialsError the old ones stay in use."""
+        """Reloads the listener's key and trust stores. On CredentialsError the old ones stay in use."""
         tls_state = context = controller_state = None
         with _about(self.name):
             if self.incoming is not None:
@@ -115,15 +117,18 @@ class _SecuredListener:
         return None if tls_state is None else tls_state.stores
 
     def with_stores_of(self, config: NodeConfig) -> dict[str, str]:
-        """Returns the properties with the stores that a configuration names. The others stay while it is open."""
+        """Returns the listener's properties, with the key and trust store settings taken from `config`. The other
+        properties cannot change while the listener is open.
+        """
         stores = {key: text for key, text in config.listener_properties(self.name).items() if key in STORE_KEYS}
         return {key: text for key, text in self.properties.items() if key not in STORE_KEYS} | stores
 
 
 class NodeSecurity:
     def __init__(self, config: NodeConfig, environment: Environment, image: Callable[[], MetadataImage]) -> None:
-        """`image` returns the metadata with the users. It is not called before the first authentication. Raises
-        StartupError."""
+        """Loads the keys and certificates of all listeners, or raises StartupError. `image` returns the metadata with
+        the users, and is not called before the first authentication.
+        """
         self._image = image
         self._config = config
         self._environment = environment
@@ -131,7 +136,7 @@ class NodeSecurity:
         self._secured: dict[str, _SecuredListener] = {}
         self._controller_listener: _SecuredListener | None = None
         self._changed_ms: dict[str, int] = {}
-        """When each file of keys or certificates was changed for the last time."""
+        """The last modification time of each key or certificate file."""
         self._jobs = PeriodicJobs()
         self._is_started = self._is_watching = False
         self._renewals: set[asyncio.Task[None]] = set()
@@ -170,14 +175,16 @@ class NodeSecurity:
         self._controller_listener = secured
 
     def voter_conditions(self) -> Conditions:
-        """Returns the troubles of the certificate with which this node reaches the controllers."""
+        """Returns whether this node's certificate for connections to controllers has expired or is overdue for renewal,
+        as conditions to report to the quorum.
+        """
         listener = self._controller_listener
         if listener is None or listener.overdue_ms >= self._now_ms():
             return ()
         return (Tag.CERTIFICATE_EXPIRED if listener.expires_ms < self._now_ms() else Tag.CERTIFICATE_EXPIRING,)
 
     def find_expiries(self) -> list[CertificateExpiry]:
-        """Covers the certificates in use, which may differ from those in the files."""
+        """Returns the expiry dates of the certificates in use, which may differ from those in the files."""
         return [
             each
             for secured in self._secured.values()
@@ -187,7 +194,9 @@ class NodeSecurity:
         ]
 
     def inspect_client_listener(self) -> ListenerReport | None:
-        """Returns None unless `barnabas init` or `join` has set the node up."""
+        """Returns a report on the listener for applications. None unless `barnabas init` or `join` has set the
+        node up.
+        """
         if not self._config.barnabas_cluster_id:
             return None
         from broker.node.client_listener import inspect_client_listener  # only needed with TLS
@@ -199,7 +208,9 @@ class NodeSecurity:
         return None if report is None else report.listener
 
     def _state_as_server(self, properties: dict[str, str]) -> TlsState | None:
-        """Returns None if the stores are only those of a client, such as a trust store without a key."""
+        """Loads the TLS state that the properties would give a server. Returns None if the stores suffice only for a
+        client, such as a trust store without a key.
+        """
         from broker.security.tls_state import load_tls_state  # only needed with TLS
 
         try:
@@ -290,7 +301,9 @@ class NodeSecurity:
     # Changes.
 
     async def check(self, config: NodeConfig) -> None:
-        """Raises ConfigError if a listener that is open could not continue with the stores of a configuration."""
+        """Raises ConfigError if an open listener could not continue with the key and trust stores that `config`
+        names.
+        """
         for secured in self._secured.values():
             properties = secured.with_stores_of(config)
             if properties != secured.properties:
@@ -300,7 +313,7 @@ class NodeSecurity:
                     raise ConfigError(str(error)) from None
 
     def reconfigure(self, layers: ConfigLayers) -> None:
-        """Takes the stores of a new configuration, in a moment."""
+        """Starts reloading, in the background, the key and trust stores that a new configuration has changed."""
         self._config = layers.effective
         for secured in self._secured.values():
             if secured.with_stores_of(self._config) != secured.properties:
@@ -309,7 +322,7 @@ class NodeSecurity:
                 task.add_done_callback(self._renewals.discard)
 
     async def _reload_changed_files(self) -> None:
-        """Renews the listeners whose files have changed."""
+        """Reloads the keys and certificates of the listeners whose files have changed."""
         times = await self._lane.run(self._file_times)
         changed = {path for path, changed_ms in times.items() if changed_ms != self._changed_ms.get(path, changed_ms)}
         self._changed_ms = times

@@ -1,4 +1,5 @@
-"""Remembers that this node wrongly takes itself for the only voter (`raft/outdated_voter.py`, `second_quorum.py`).
+"""A marker file that keeps a node from restarting after it has wrongly acted as the quorum's only voter
+(`raft/outdated_voter.py`, `second_quorum.py`).
 
 Otherwise a supervisor would restart the node, and it would accept writes for a moment each time.
 """
@@ -23,7 +24,7 @@ def store_outdated(files: Files, log_dir: str, reason: str) -> None:
 
 
 def refuse_if_outdated(files: Files, log_dir: str) -> None:
-    """Raises StartupError."""
+    """Raises StartupError if the directory has the marker file of an outdated voter."""
     path = f"{log_dir}/{OUTDATED_VOTER}"
     if files.exists(path):
         reason = files.read_bytes(path).decode(errors="replace").strip()

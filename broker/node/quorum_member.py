@@ -1,5 +1,5 @@
-"""This node's part in the metadata quorum: Raft over its log, the loader that turns commits into images, and, with the
-role, the controller. Wiring only; `broker_role.py` is the other half.
+"""Creates and connects this node's components for the metadata quorum: Raft and its log, the loader that turns commits
+into images, and the controller if the node has that role. `broker_role.py` does the same for the broker.
 
 Counterpart: SharedServer, the inner half of ControllerServer.
 """
@@ -68,11 +68,13 @@ APPEND_LINGER: Final = "controller.quorum.append.linger.ms"
 Fault = Callable[[BaseException], None]
 
 CHECK_INTERVAL_S: Final = 0.2
-"""The delay before the first check and between checks. Most shutdowns finish sooner."""
+"""The interval at which a stopping node checks whether the quorum still has a majority. The first check is delayed as
+long, because most shutdowns finish sooner.
+"""
 CONNECT_TIMEOUT_S: Final = 1.0
 
 IsRefused = Callable[[str, int, float], Awaitable[bool]]
-"""(host, port, timeout in seconds)"""
+"""A function that tests whether an address refuses connections. Its arguments are host, port and timeout in seconds."""
 
 
 class MajorityMonitor:
@@ -86,7 +88,7 @@ class MajorityMonitor:
     """
 
     def __init__(self, node_id: int, voters: Callable[[], VoterSet], listener_name: str, is_refused: IsRefused) -> None:
-        """`listener_name` is the listener that controllers reach each other on."""
+        """Creates the monitor. `listener_name` is the listener on which controllers reach each other."""
         self._node_id = node_id
         self._voters = voters
         self._listener_name = listener_name
@@ -124,7 +126,9 @@ class QuorumMember:
         space: DiskSpace,
         certificate_conditions: Callable[[], Conditions],
     ) -> None:
-        """`security` is for connections to controllers. `space` is that of the metadata log's directory."""
+        """Prepares the quorum member. `security` is for connections to controllers. `space` tracks the free space of
+        the metadata log's directory.
+        """
         self._space = space
         self._certificate_conditions = certificate_conditions
         self._security = security
@@ -138,7 +142,7 @@ class QuorumMember:
         self.quotas = NodeQuotas(config, environment.clock)
         self.address_quota = AddressQuota(self.quotas.windows, environment.clock)
         self.controller: Controller | None = None
-        """The controller, if this node has the role of one."""
+        """The controller, or None if this node does not have the controller role."""
         self.requests: ControllerRequests | None = None
 
     async def open(self, cluster_id: str, directory_id: Uuid, incarnation: Uuid, endpoints: list[Endpoint]) -> None:
@@ -428,7 +432,7 @@ def _quorum_config(
 
 
 def _append_linger_ms(config: NodeConfig) -> int:
-    """Returns how long appends wait for others: not at all unless the user has set it.
+    """Returns how long metadata appends wait to be batched with others: 0 unless the user has set it.
 
     Apache Kafka's default would delay a lone request.
     """

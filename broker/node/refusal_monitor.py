@@ -1,4 +1,5 @@
-"""Puts logins, denials and crashes into the table of refusals, and reports the rows whose cause remains.
+"""Records failed logins, denied requests and crashes in the table of refusals, and reports the entries whose cause
+still exists.
 
 Successful requests never reach the table. Instead, each report compares its rows with the current ACLs, limits and
 sessions.
@@ -24,10 +25,12 @@ if TYPE_CHECKING:
     from broker.security.origin import Origin
 
 CRASH_PERIODS: Final = 4
-"""Older crashes do not count."""
+"""How long a crash stays relevant, in periods of the table of refusals. Older crashes are ignored."""
 _REGISTRY_ADDRESS: Final = "127.0.0.1"
 _MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER", "GSSAPI")
-"""Only these are stored, because anyone can send any text before a login."""
+"""The SASL mechanism names that may be recorded. Other names are dropped, because anyone can send any text before a
+login.
+"""
 _USES: Final = (Operation.READ, Operation.WRITE)
 
 
@@ -40,7 +43,9 @@ class RefusalMonitor:
     # Recording.
 
     def add_login(self, connection: Connection) -> None:
-        """An unknown name is not stored, because it may be a password in the wrong field."""
+        """Records a failed login. An unknown user name is not recorded, because it may be a password in the wrong
+        field.
+        """
         login = connection.login.authentication
         if login is None:
             return
@@ -84,7 +89,9 @@ class RefusalMonitor:
         return [each for each in rows if not self._is_solved(each, session_ages_s)]
 
     def report(self) -> list[Refusal]:
-        """The problems come first, because a response drops the last rows if they do not fit."""
+        """Returns the unsolved refusals, with the ACLs and SCRAM details that explain them. Problems come first,
+        because a response drops the last rows if they do not fit.
+        """
         rows = sorted(self.find_unsolved(), key=lambda each: not each.is_problem)
         return [
             msgspec.structs.replace(
@@ -94,7 +101,9 @@ class RefusalMonitor:
         ]
 
     def _find_iterations(self, key: RefusalKey) -> dict[str, int] | None:
-        """They show which command gives the user a new password."""
+        """Returns the SCRAM iteration count per mechanism for the user of a failed login, or None for another kind of
+        refusal. The counts determine which command gives the user a new password.
+        """
         if key.kind is not RefusalKind.LOGIN:
             return None
         credentials, user = self._node.metadata.image.scram.credentials, key.principal.removeprefix("User:")

@@ -75,7 +75,7 @@ class PendingRegistration(msgspec.Struct, frozen=True):
 
 
 class RunState(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The content of the file."""
+    """The content of the run state file: the evidence of which logs are complete after an unclean stop."""
 
     broker_epoch: int
     page_cache_id: str | None
@@ -84,7 +84,9 @@ class RunState(msgspec.Struct, frozen=True, omit_defaults=True):
     """The logs in which an earlier start found a loss. Its recovery may have removed the traces."""
     pending: PendingRegistration | None = None
     crashes_ms: tuple[int, ...] = ()
-    """The times of the unclean starts since the last clean stop. They are no part of the proof."""
+    """The times of the unclean starts since the last clean stop. They play no part in deciding which logs are
+    intact.
+    """
 
 
 _NO_PROOF: Final = RunState(-1, None, SyncedTopics())
@@ -99,7 +101,9 @@ def _resolve_registration(state: RunState, registration: BrokerRegistration | No
 
 
 class RunStateFile:
-    """Checks the previous run's proof at a start, and then keeps that of the current run up to date."""
+    """Manages the run state file, which proves that an unclean stop lost no records. At startup it checks the previous
+    run's file, and afterwards keeps the current one up to date.
+    """
 
     def __init__(
         self,
@@ -109,8 +113,9 @@ class RunStateFile:
         replicas: ReplicaManager,
         is_synced: Callable[[str], bool],
     ) -> None:
-        """`is_synced` says whether a topic is synced before each acknowledgement. For a name that does not exist, it
-        returns the default."""
+        """Creates the manager of the file. `is_synced` says whether a topic is synced before each acknowledgement. For
+        a name that does not exist, it returns the default.
+        """
         self._files = environment.files
         self._clock = environment.clock
         self.crashes_ms: tuple[int, ...] = ()
@@ -123,7 +128,7 @@ class RunStateFile:
         self._broker_epoch: int | None = None
         self._written = SyncedTopics()
         self._previous: dict[str, RunState] = {}
-        """The files as this start found them, by directory."""
+        """The previous run's state files as this start found them, by log directory."""
         self._is_withdrawn = False
         self._is_due = False
         self._task: asyncio.Task[None] | None = None
@@ -237,12 +242,14 @@ class RunStateFile:
     # ---- this run
 
     async def begin(self, broker_epoch: int) -> None:
-        """Starts the proof for this run, once the controller has assigned its broker epoch."""
+        """Writes the run state file for this run, once the controller has assigned its broker epoch."""
         self._broker_epoch = broker_epoch
         await self._executor.run(self._write, broker_epoch, self._written, False)
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
-        """Rewrites the file if other topics are synced by now. This publisher comes after that of the replicas."""
+        """Rewrites the run state file if the set of synced topics has changed. This must run after the replica
+        publisher.
+        """
         changed = () if delta.topics_delta is None else delta.topics_delta.changed.values()
         names = ("", *(topic.name for topic in changed))
         if delta.configs_delta is None and all(self._is_synced(each) == (each in self._written) for each in names):
@@ -298,7 +305,9 @@ class RunStateFile:
             self._task.cancel()
 
     def withdraw(self) -> asyncio.Future[None]:
-        """Withdraws the proof, after a clean shutdown or because a failed disk may have dropped cached writes."""
+        """Removes the run state file for the rest of this run, after a clean shutdown or because a failed disk may have
+        dropped cached writes.
+        """
         self._is_withdrawn = True
         return self._executor.run(self._remove)
 

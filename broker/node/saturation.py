@@ -14,12 +14,18 @@ from protocol.extensions.saturation_status import Saturation, SaturationStatus
 INTERVAL_S: Final = 10.0
 SAMPLES: Final = 18
 HIGH_SAMPLES_MIN: Final = 15
-"""A burst, such as the start of many applications, saturates only a few samples."""
+"""The number of recent samples that must be high for a resource to count as saturated. A burst, such as the start of
+many applications, affects only a few samples.
+"""
 CPU_HIGH: Final = 0.85
 MEMORY_HIGH: Final = 0.7
-"""The node's child processes and the page cache need the rest."""
+"""The fraction of the memory limit from which usage counts as high. The node's child processes and the page cache need
+the rest.
+"""
 NEW_PRODUCERS_HIGH_PER_S: Final = 2.0
-"""Each stays in memory for a day, so this rate takes about 70 MB, or more if they use several partitions."""
+"""The rate of new producer ids that counts as high. Each producer stays in memory for a day, so this rate takes about
+70 MB, or more if they use several partitions.
+"""
 CONNECTION_BYTES: Final = 28 * 1024
 NAMED_SHARE_MIN: Final = 0.1
 
@@ -28,7 +34,7 @@ class Sample(NamedTuple):
     level: float
     users: Counter[str]
     total: int
-    """The amount that the users' amounts are parts of."""
+    """The total use of the resource, against which each user's share is computed."""
 
 
 class LevelHistory:
@@ -103,5 +109,7 @@ class SaturationMonitor:
 
 
 def _measure_busy_s() -> float:
-    """A node that shares its core, or has a CPU limit, is saturated before it uses a whole one."""
+    """Returns the time that this thread has spent running or waiting for a CPU. Waiting counts, because a node that
+    shares its core, or has a CPU limit, is saturated before it uses a whole core.
+    """
     return thread_cpu_s() + thread_waits().run_queue_s

@@ -22,9 +22,11 @@ from storage.disk_space import DiskSpace
 _ROUTINE_CODES: Final = frozenset(
     {ErrorCode.NONE, ErrorCode.MEMBER_ID_REQUIRED, ErrorCode.REBALANCE_IN_PROGRESS, ErrorCode.CONCURRENT_TRANSACTIONS}
 )
-"""These are steps of the protocol."""
+"""The error codes that are normal protocol steps, and so do not count as failed requests."""
 _NEGOTIATIONS: Final = (API_VERSIONS, SASL_HANDSHAKE)
-"""Clients learn the supported versions and mechanisms from their errors."""
+"""The APIs whose errors do not count as failed requests, because clients learn the supported versions and SASL
+mechanisms from them.
+"""
 
 
 def start_series(
@@ -34,7 +36,9 @@ def start_series(
     out_of_sync: OutOfSyncReplicas,
     is_ready: Callable[[], bool],
 ) -> SeriesRecorder:
-    """The files of `environment` must neither use the disk's reserve nor count as evidence of a slow disk."""
+    """Starts recording the node's time series, and returns the recorder. The file operations of `environment` must
+    neither use the disk's reserved space nor count as evidence of a slow disk.
+    """
     services = broker.services
     config = services.config
     history = services.series = SeriesHistory(config.barnabas_series_interval_ms)

@@ -1,4 +1,4 @@
-"""Where each status of `protocol/extensions/node_status.py` comes from.
+"""The functions that supply each node status listed in `protocol/extensions/node_status.py`.
 
 A source returns None while the node has nothing to report. Sources are called only for requests, so they may name
 components that the node creates later.

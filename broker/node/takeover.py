@@ -81,8 +81,9 @@ def take_over(config: NodeConfig, files: Files, new_uuid: Callable[[], Uuid]) ->
 
 
 def _refuse_lost(files: Files, config: NodeConfig, name: str) -> None:
-    """Raises StartupError if the missing data existed before. The node must not restart from a stale snapshot of the
-    cluster."""
+    """Raises StartupError if the broker's data is missing, or if it has lost its metadata log since the migration. The
+    node must not restart from a stale snapshot of the cluster.
+    """
     if not any(files.exists(f"{directory}/{META_PROPERTIES}") for directory in config.log_dirs):
         raise StartupError(
             f"{', '.join(config.log_dirs)}: there is no data of broker {config.node_id}. Is log.dirs right, and is the "
@@ -105,8 +106,9 @@ def _lost_disk_advice(config: NodeConfig) -> str:
 
 
 def _directory_id(files: Files, config: NodeConfig, cluster_id: str, directory: str) -> Uuid | None:
-    """Returns the id that the directory has, or that the metadata already knows it by; None for a new one, of which it
-    must not believe that replicas are there."""
+    """Returns the id that the directory has, or that the migrated metadata has assigned to it. Returns None for a new
+    directory, which needs a fresh id so that the controller expects no replicas in it.
+    """
     beside = f"{directory}/{MIGRATED_META_PROPERTIES}"
     if files.exists(beside):
         return decode_meta_properties(files.read_bytes(beside)).directory_id
@@ -116,7 +118,7 @@ def _directory_id(files: Files, config: NodeConfig, cluster_id: str, directory: 
 
 
 def _done_with(files: Files, directory: str) -> str | None:
-    """Returns the name of the snapshot with which the directory was taken over last."""
+    """Returns the name of the snapshot with which the directory was last migrated, or None if it never was."""
     try:
         return files.read_bytes(f"{directory}/{MIGRATION_DONE}").decode(errors="replace")
     except FileNotFoundError:
@@ -124,7 +126,9 @@ def _done_with(files: Files, directory: str) -> str | None:
 
 
 def _refuse_older(files: Files, directory: str, snapshot_id: OffsetAndEpoch) -> None:
-    """Raises StartupError for a directory that was taken over since, when the cluster had gone back and come again."""
+    """Raises StartupError if the directory was converted by a later migration than the snapshot's. That happens if the
+    cluster was rolled back to ZooKeeper and migrated again.
+    """
     done = parse_file_name(_done_with(files, directory) or "")
     if done is not None and done.snapshot_id.epoch > snapshot_id.epoch:
         raise StartupError(
@@ -228,5 +232,5 @@ def _write_identity(files: Files, directory: str, identity: MetaProperties) -> N
 
 
 def directory_id(cluster_id: str, broker_id: int, number: int) -> Uuid:
-    """Returns the id that a log directory is to get: the first of log.dirs has the number 0."""
+    """Returns the id for a migrated log directory. `number` is its position in log.dirs, starting at 0."""
     return derived_id("directory", cluster_id, broker_id, number)

@@ -13,7 +13,9 @@ if TYPE_CHECKING:
 
 
 class TieringGuards:
-    """The `Guards` of a node. They allow nothing until `allow_changes` is called."""
+    """Decides whether the node may write or delete remote segments. Implements `Guards`, and allows nothing until
+    `allow_changes` is called.
+    """
 
     def __init__(self, backup: BackupService | None, shared: SharedSegments) -> None:
         self._backup = backup
@@ -21,7 +23,7 @@ class TieringGuards:
         self._allows_changes = False
 
     def allow_changes(self) -> None:
-        """Call it once the metadata shows that the cluster is not read-only."""
+        """Allows changes to the tiered store. Call this once the metadata shows that the cluster is not read-only."""
         self._allows_changes = True
 
     def may_write(self) -> bool:

@@ -22,7 +22,7 @@ class WaitReporter:
     def __init__(
         self, peer_errors: PeerErrorLog, what: Callable[[], str | None], is_started: Callable[[], bool]
     ) -> None:
-        """`what` returns the text that follows "it waits for"."""
+        """Creates the reporter. `what` describes what the node is waiting for, or returns None if it is not waiting."""
         self._peer_errors = peer_errors
         self._what = what
         self._is_started = is_started
