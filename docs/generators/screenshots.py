@@ -1,4 +1,4 @@
-"""Takes the screenshots of the console in docs/pictures: `python -m docs.generators.screenshots`. It takes two minutes.
+"""Takes the screenshots of the console in docs/pictures: `python -m docs.generators.screenshots`. It takes 3 minutes.
 
 It runs a sample shop on a node, whose last day is simulated. It needs Chromium.
 """
@@ -31,7 +31,8 @@ from tests.support.queues import PATIENT, busy_queue
 from tests.support.series_broker import SeriesCluster, run_in_virtual_time
 
 PICTURES: Final = Path(__file__).resolve().parents[2] / "docs" / "pictures"
-CHARTED_S: Final = 60
+CHARTED_S: Final = 125
+"""The charts are partial until the node has recorded a whole minute after its restart."""
 SCREEN: Final = {"width": 1200, "height": 760}
 
 
