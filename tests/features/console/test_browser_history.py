@@ -114,20 +114,13 @@ def test_dragging_zooms_to_a_range_that_the_url_keeps(browser, after_incident):
         chart = page.get_by_role("img", name="Lag of all groups")
         expect(page.locator(".scale").nth(1)).to_have_text("5k2.5k0")
         expect(page.locator(".axis").first.locator("span").nth(1)).to_have_text(re.compile(r"\d\d:\d\d"))
-        page.route(
-            "**/*",
-            lambda route: (
-                route.abort("connectionrefused") if route.request.resource_type == "fetch" else route.fallback()
-            ),
-        )
-        expect(page.locator("#stale")).to_be_visible()  # The charts now stay as they are.
+        page.evaluate("isPressed = true")  # As during a drag, the page no longer replaces its charts.
         times, box = [each[1] for each in read_moments(page, "Lag of all groups")], chart.bounding_box()
         page.mouse.move(box["x"] + box["width"] / 2, box["y"] + 9)
         page.mouse.down()
         page.mouse.move(box["x"] - 20, box["y"] + 9)
         page.mouse.up()
         page.wait_for_url(re.compile(r"range=\d+-\d+$"))
-        page.unroute("**/*")
         start_ms, end_ms = map(int, page.url.rpartition("=")[2].split("-"))
         assert start_ms == times[0] and abs(end_ms - times[len(times) // 2]) <= 2000
         page.get_by_role("link", name="Topics", exact=True).click()
