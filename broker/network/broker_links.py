@@ -36,7 +36,7 @@ class BrokerLinks:
     random: Random
     security: Outgoing
     on_attempt: OnAttempt | None
-    """Gets the result of each attempt to connect, to report brokers that are unreachable."""
+    """A callback for the result of each connection attempt, which reports unreachable brokers."""
 
     def connector(self, client_id: str, *, in_flight_max: int = 1, reports_failures: bool = True) -> Connect:
         """Returns a function that creates connections with this client id."""
@@ -68,7 +68,7 @@ class BrokerConnections:
         self._peers: dict[int, tuple[Endpoint, Peer]] = {}
 
     def to(self, broker_id: int) -> Peer:
-        """Raises ApiError if the broker has no address."""
+        """Returns the connection to a broker, creating it if needed. Raises ApiError if the broker has no address."""
         endpoint = self._endpoint_of(broker_id)
         if endpoint is None:
             raise ApiError(ErrorCode.LEADER_NOT_AVAILABLE)

@@ -1,4 +1,4 @@
-"""Keeps nodes of different restores apart.
+"""Prevents nodes whose data comes from different backup restores from forming one cluster.
 
 A restore keeps the cluster id, and begins a new generation with far higher Raft epochs. So one restored node would win
 the next election of the original cluster, and roll it back. On each connection to a controller, both sides therefore
@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import Final
 
 ORIGINAL: Final = "original"
-"""The generation of a cluster that was never restored."""
+"""The generation (restore id) of a cluster that was never restored from a backup."""
 UNKNOWN: Final = ""
 
 REMEDY: Final = (
@@ -25,11 +25,13 @@ OwnGeneration = Callable[[], str]
 
 
 class OtherGenerationError(ConnectionError):
-    """The message follows the peer's name."""
+    """The peer's data comes from a different backup restore than this node's. The message is phrased to follow the
+    peer's name.
+    """
 
 
 def check_generation(own: str, theirs: str) -> None:
-    """Raises OtherGenerationError."""
+    """Raises OtherGenerationError if both generations (restore ids) are known and differ."""
     if own != theirs and UNKNOWN not in (own, theirs):
         raise OtherGenerationError(f"has the data of {_describe(theirs)}, and this node that of {_describe(own)}")
 

@@ -16,7 +16,9 @@ logger = logging.getLogger(__name__)
 
 class HostAddresses:
     def __init__(self, setting: str, on_found: Callable[[], None]) -> None:
-        """`setting` is for the log. `on_found` is called when a name has been resolved."""
+        """Creates an empty cache. `setting` is the key to name in log messages. `on_found` is called when a name has
+        been resolved.
+        """
         self.found: dict[str, frozenset[str]] = {}
         """The addresses by host, in the format of `address_of`. Literal addresses precede names."""
         self._setting = setting

@@ -11,7 +11,7 @@ from broker.network.sockets import address_of
 
 
 def find_node_addresses(cluster: ClusterImage) -> frozenset[str]:
-    """Returns them in the format of `address_of`."""
+    """Returns the known IP addresses of all brokers' listeners, in the format of `address_of`."""
     from broker.environment.dns import resolver  # only needed with TLS
 
     hosts = {each.host for broker in cluster.brokers.values() for each in broker.listeners.values()}

@@ -27,7 +27,7 @@ RECONNECT_BACKOFF_MAX_S: Final = 0.5
 
 
 class RaftTransport:
-    """A `raft.driver.Transport`."""
+    """Sends Raft requests to other quorum members over the network. Implements `raft.driver.Transport`."""
 
     def __init__(
         self,

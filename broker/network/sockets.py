@@ -63,7 +63,9 @@ def bind_all(host: str | None, port: int) -> list[socket.socket]:
 
 
 def bind_ipv6_loopback(port: int) -> list[socket.socket]:
-    """Returns a socket on ::1, for clients that resolve `localhost` to it; or none, without IPv6 or a free port."""
+    """Returns a list with a socket bound to ::1, for clients that resolve `localhost` to that address. The list is
+    empty without IPv6, or if the port is taken.
+    """
     try:
         return [_bind(socket.AF_INET6, (_LOOPBACK_V6, port))]
     except OSError as error:
@@ -124,7 +126,7 @@ def _addresses(host: str, port: int) -> list[_Address]:
 
 
 def _bind_addresses(host: str, port: int, addresses: Sequence[_Address]) -> tuple[list[socket.socket], list[str]]:
-    """Returns the sockets, and the addresses at which the port is taken."""
+    """Binds the port on each address. Returns the sockets, and the addresses on which the port is already in use."""
     bound: list[socket.socket] = []
     taken: list[str] = []
     for family, address in addresses:

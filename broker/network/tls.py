@@ -1,4 +1,5 @@
-"""TLS between a socket's transport and a Kafka connection: a protocol to the former, a transport to the latter.
+"""The TLS layer between a socket and a Kafka connection. It acts as an asyncio protocol towards the socket, and as a
+transport towards the connection.
 
 The owner (a server's `Connection` or a peer connection) is notified immediately, so that all limits apply, and receives
 plaintext after the handshake. Earlier writes are buffered. Incoming data is decrypted directly into the owner's buffer,
@@ -28,12 +29,12 @@ from credentials.handshakes import describe_handshake_error
 from protocol.wire import Buffer
 
 RECORD_BYTES_MAX: Final = 17 * 1024
-"""A TLS record has at most 16 KiB of data, and can be decrypted only as a whole."""
+"""The maximum size of a TLS record: 16 KiB of data plus overhead. A record can be decrypted only as a whole."""
 PIECE_BYTES: Final = 64 * 1024
 """The bytes encrypted or decrypted per call. OpenSSL keeps buffers of this size per connection, and is fastest when
 they fit in the CPU cache."""
 GATHERED_BYTES_MAX: Final = 16 * 1024
-"""Smaller parts are combined, because each write makes its own TLS record."""
+"""The size up to which parts are combined before encryption, because each write makes its own TLS record."""
 
 _RECEIVED: Final = memoryview(bytearray(256 * 1024))
 """Received ciphertext, valid until the end of the callback."""
@@ -67,7 +68,9 @@ class TlsOwner(Protocol):
 
 
 Schedule = Callable[[Callable[[], None], bool], None]
-"""Runs a handshake step, now or later. The flag says whether this side has run its first step."""
+"""A function that runs a TLS handshake step, now or later. Its second argument says whether this side has already run
+its first step.
+"""
 
 
 def _at_once(step: Callable[[], None], has_begun: bool) -> None:
@@ -110,7 +113,7 @@ class TlsTransport(asyncio.BufferedProtocol):
         server_name: str | None = None,
         schedule: Schedule = _at_once,
     ) -> None:
-        """`server_name` is set on the client side."""
+        """Wraps the connection `owner` in TLS. Pass `server_name` on the client side only."""
         self._owner = owner
         self._context = context
         self._schedule = schedule
@@ -121,7 +124,9 @@ class TlsTransport(asyncio.BufferedProtocol):
             self._create_session(server_name)
         self._raw: asyncio.Transport | None = None
         self._lost_socket: object = None
-        """During the owner's `connection_lost`, the socket, which is still open as with a plain transport."""
+        """The lost socket, set only while the owner's `connection_lost` runs. It is still open then, as with a plain
+        transport.
+        """
         self._is_secured = False
         self._is_paused = False
         """Whether the owner has paused reading."""
@@ -131,9 +136,11 @@ class TlsTransport(asyncio.BufferedProtocol):
         self._input = _OPEN
         self._last_read_bytes = 0
         self._held_bytes = 0
-        """The input that the owner has not got yet."""
+        """The number of received bytes that have not been passed to the owner yet."""
         self._encrypted_bytes = 0
-        """The part of that in `_incoming`, or in an incomplete record that OpenSSL has taken out of it."""
+        """The part of `_held_bytes` that is still encrypted: in `_incoming`, or in an incomplete record inside
+        OpenSSL.
+        """
         self._has_bytes = False
         self._has_begun = False
         self._early: list[bytes] = []
@@ -204,7 +211,9 @@ class TlsTransport(asyncio.BufferedProtocol):
     # The handshake.
 
     def _create_session(self, server_name: str | None) -> None:
-        """A server does this in its first step, so that a client that waits or gives up costs little."""
+        """Creates the TLS session. A server does this only in its first handshake step, so that a client that waits or
+        gives up costs little.
+        """
         self._tls = self._context.wrap_bio(
             self._incoming, self._outgoing, server_side=self._is_server, server_hostname=server_name
         )
@@ -216,7 +225,9 @@ class TlsTransport(asyncio.BufferedProtocol):
 
     @property
     def _awaits_first_step(self) -> bool:
-        """A client that leaves in this state has given up waiting for the server, which is no failed authentication."""
+        """Whether a client's hello has arrived, but the server has not begun the handshake. A client that leaves in
+        this state has given up waiting, which does not count as a failed authentication.
+        """
         return self._is_server and not self._has_begun and self._incoming.pending > 0
 
     def _step_handshake(self) -> None:
@@ -318,7 +329,9 @@ class TlsTransport(asyncio.BufferedProtocol):
         self._pause_socket()
 
     def _resume_or_end(self) -> None:
-        """Reads on, or reports the peer's close, if the owner is reading. It must have all earlier input."""
+        """Resumes reading the socket, or reports the peer's close, unless the owner has paused reading. The owner must
+        already have all earlier input.
+        """
         if self._is_paused or self._raw is None:
             return
         if self._input is _OPEN:

@@ -19,9 +19,10 @@ from protocol.wire import Buffer
 def take_over_input(
     lost: asyncio.BaseTransport, error: Exception | None, protocol: asyncio.BufferedProtocol
 ) -> asyncio.Transport | None:
-    """Returns a transport that replaces the lost one, or None if the peer has not closed in good order.
+    """Returns a transport that delivers the unread input of a lost connection, or None unless the peer closed it in an
+    orderly way.
 
-    Call it in `connection_lost`: the socket is closed right after that.
+    Call this in `connection_lost`, because the socket is closed right after that.
     """
     sock = lost.get_extra_info("socket") if isinstance(error, BrokenPipeError) else None
     if sock is None:
@@ -33,7 +34,9 @@ def take_over_input(
 
 
 class _UnreadInputTransport:
-    """Discards all writes, and begins paused. No further bytes can arrive, so a read never has to wait."""
+    """A read-only transport for the input that is left in a socket after the peer has closed it. It discards all
+    writes, and starts paused. No further bytes can arrive, so a read never has to wait.
+    """
 
     def __init__(self, descriptor: int, protocol: asyncio.BufferedProtocol) -> None:
         self._socket = socket.socket(fileno=descriptor)
@@ -75,16 +78,16 @@ class _UnreadInputTransport:
         return self._protocol is None
 
     def write(self, data: Buffer) -> None:
-        """Nobody is there to read it."""
+        """Discards the data, because the peer has closed the connection."""
 
     def writelines(self, parts: Iterable[Buffer]) -> None:
-        """Nobody is there to read them."""
+        """Discards the parts, because the peer has closed the connection."""
 
     def get_write_buffer_size(self) -> int:
         return 0
 
     def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
-        """Nothing is buffered."""
+        """Does nothing, because this transport buffers no writes."""
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
         return self._socket if name == "socket" else default

@@ -1,4 +1,4 @@
-"""The server side of the node's connections.
+"""The server side of the node's connections. Start with `connection.py`, and then `listeners.py`.
 
 Everything that can grow has a limit: frames (`socket.request.max.bytes`), request memory (`queued.max.request.bytes`),
 pending responses and unsent bytes per connection (`barnabas.connection.*`), the number and rate of connections

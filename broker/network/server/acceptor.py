@@ -16,16 +16,18 @@ from contextlib import suppress
 from typing import Final
 
 BATCH_MAX: Final = 128
-"""Opening them takes about 20 ms. It is also the shortest accept queue that systems have by default."""
+"""The most connections accepted at once. Opening this many takes about 20 ms, and it is also the shortest accept queue
+that systems have by default.
+"""
 UNOPENED_MIN: Final = 8
-"""This many sockets may be on their way to the server even if it has no room for them, and will close them."""
+"""The number of accepted sockets that may be pending even if the server has no room for them, and will close them."""
 
 ProtocolFactory = Callable[[], asyncio.BaseProtocol]
 
 
 class Acceptor:
     def __init__(self, backlog: int, monotonic: Callable[[], float], find_room: Callable[[], int]) -> None:
-        """`find_room` returns how many more sockets the server has descriptors for."""
+        """Creates the acceptor. `find_room` returns how many more sockets the server has descriptors for."""
         self._loop = asyncio.get_running_loop()
         self._batch_size = min(backlog, BATCH_MAX)
         self._monotonic = monotonic
@@ -35,7 +37,9 @@ class Acceptor:
         """When an accept queue last held more than a batch, and so may have overflowed."""
 
     def accept(self, bound: socket.socket, make: ProtocolFactory) -> asyncio.BaseProtocol:
-        """Returns the protocol for the connection that the loop has accepted on `bound`."""
+        """Returns the protocol for the connection that the event loop has accepted on `bound`. Also accepts a batch of
+        the connections that wait behind it.
+        """
         if isinstance(bound, socket.socket):  # A simulated listener has no accept queue.
             self._accept_batch(bound, make)
         return make()
@@ -62,6 +66,6 @@ class Acceptor:
                 connected.close()
 
     async def wait_until_opened(self) -> None:
-        """Returns once no accepted socket is left with the acceptor."""
+        """Waits until all accepted sockets have been handed to the server."""
         if self._unopened:
             await asyncio.wait(self._unopened)

@@ -35,7 +35,7 @@ class AddressQuota:
         self._limits_by_name: dict[str, float] = {}
         """The limits of addresses resolved from host names. A limit on the address itself takes precedence."""
         self._rates: dict[str, Rate] = {}
-        """In LRU order."""
+        """The connection rate of each address, least recently used first."""
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> LongWork | None:
         if delta.client_quotas_delta is None:
@@ -78,7 +78,9 @@ class AddressQuota:
                 self._limits_by_name.setdefault(address, self._limits_of_names[host])
 
     def throttle_ms(self, address: str) -> int:
-        """Counts a new connection if it is within the limit. Otherwise returns the throttle time."""
+        """Returns the throttle time for a new connection from the address, or 0 if it is within the quota. Only a
+        connection within the quota is counted.
+        """
         limit = self._limits.get(address, self._limits_by_name.get(address, self._default))
         if limit is None:
             return 0

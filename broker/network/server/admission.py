@@ -1,4 +1,4 @@
-"""Whether the node's limits and quotas let a connection proceed.
+"""The admission state of a connection: whether the node's limits and quotas let it proceed.
 
     WAITING ---> ADMITTED <---> THROTTLED
 
@@ -33,10 +33,12 @@ class Admission:
 
     def __init__(self, handshakes: HandshakeQueue) -> None:
         self.state = ADMITTED
-        """Most connections never wait. The server calls `defer` for the others, before their first byte."""
+        """The admission state. It starts as ADMITTED, because most connections never wait; the server calls `defer` for
+        the others before their first byte.
+        """
         self._handshakes = handshakes
         self.queue_key: Hashable = None
-        """Selects the queue in which the TLS handshake waits."""
+        """The key of the queue in which the connection's TLS handshake waits."""
         self._step: Callable[[], None] | None = None
         """The step of the TLS handshake that has not run yet."""
         self._throttle: asyncio.TimerHandle | None = None
@@ -49,7 +51,7 @@ class Admission:
         self.state = WAITING
 
     def admit(self) -> bool:
-        """Returns whether the connection was waiting."""
+        """Lets a waiting connection proceed. Returns False if it was not waiting."""
         if self.state is not WAITING:
             return False
         self.state = ADMITTED
@@ -68,7 +70,9 @@ class Admission:
             step()
 
     def throttle(self, loop: asyncio.AbstractEventLoop, seconds: float, on_end: Callable[[], None]) -> None:
-        """A longer throttle replaces a shorter one."""
+        """Throttles the connection for `seconds`, and then calls `on_end`. Does nothing if the current throttle lasts
+        longer.
+        """
         end_s = loop.time() + seconds
         if self._throttle is not None:
             if self._throttle.when() >= end_s:
@@ -82,7 +86,7 @@ class Admission:
         on_end()
 
     def cancel(self) -> None:
-        """Drops the timer and the step, because they refer to a connection that is gone."""
+        """Cancels the throttle timer and the pending handshake step, after the connection has closed."""
         if self._throttle is not None:
             self._throttle.cancel()
         if self._step is not None:

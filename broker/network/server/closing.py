@@ -41,7 +41,7 @@ class Closing:
             self.state = PEER_CLOSED
 
     def stop(self) -> None:
-        """A peer that has closed still waits for no response, so PEER_CLOSED stays."""
+        """Moves an open connection to STOPPED. PEER_CLOSED stays as it is, because that peer waits for no response."""
         if self.state is OPEN:
             self.state = STOPPED
 

@@ -21,10 +21,12 @@ from collections.abc import Callable, Hashable
 from typing import Final, Protocol
 
 TURN_S: Final = 0.005
-"""The time for handshakes in one iteration of a loop that has little else to do."""
+"""The time spent on TLS handshakes per event loop iteration, when the loop has little else to do."""
 TURN_SHARE: Final = 0.25
 TURN_MAX_S: Final = 0.05
-"""A turn grows with the rest of the iteration, or a saturated node would admit hardly anybody."""
+"""The most time spent on TLS handshakes per event loop iteration. That time grows with the rest of the iteration,
+because a saturated node would otherwise admit hardly any client.
+"""
 OVERLOAD_AFTER_S: Final = 1.0
 OLDEST_EVERY: Final = 4
 AUTHENTICATION_TIMEOUT_S: Final = 10.0
@@ -42,7 +44,7 @@ class PendingConnection(Protocol):
 
 
 class _NewHandshakes:
-    """One queue of first steps. Pure."""
+    """A queue of TLS handshakes that have not begun yet. Pure."""
 
     def __init__(self) -> None:
         self.queued_s: OrderedDict[Step, float] = OrderedDict()
@@ -61,7 +63,7 @@ class HandshakeQueue:
         self._loop = loop
         self._monotonic = monotonic
         self._queues: OrderedDict[Hashable, _NewHandshakes] = OrderedDict()
-        """The queues that are not empty. The first one is next."""
+        """The non-empty queues of new handshakes, in the order in which they are served."""
         self._begun_steps: deque[Step] = deque()
         self._is_scheduled = False
         self._left_s: dict[PendingConnection, float] = {}
@@ -78,14 +80,16 @@ class HandshakeQueue:
         self._schedule()
 
     def cancel(self, step: Step, queue_key: Hashable = None) -> None:
-        """Removes the first step of a closed connection, which would otherwise use up a turn of the oldest."""
+        """Removes the queued handshake of a closed connection. It would otherwise waste a turn that is reserved for the
+        oldest client.
+        """
         if (queue := self._queues.get(queue_key)) is not None:
             queue.queued_s.pop(step, None)
             if not queue.queued_s:
                 del self._queues[queue_key]
 
     def count_overloaded(self) -> int:
-        """Returns the number of handshakes in overloaded queues."""
+        """Returns the number of handshakes in queues whose oldest entry has waited for `OVERLOAD_AFTER_S`."""
         now_s = self._monotonic()
         return sum(len(each.queued_s) for each in self._queues.values() if each.is_overloaded(now_s))
 
@@ -123,7 +127,9 @@ class HandshakeQueue:
         self._left_s.pop(connection, None)
 
     def tick(self, elapsed_s: float) -> None:
-        """Charges the time to the connections whose peer must act, and rejects those that have none left."""
+        """Counts the elapsed time against each connection's authentication timeout, and rejects those whose time is up.
+        Time in which the server keeps a connection waiting does not count.
+        """
         for connection in self._left_s:
             if not connection.is_kept_waiting:
                 self._left_s[connection] -= elapsed_s

@@ -13,14 +13,16 @@ SLOW_SENDER_GRACE_S = 30.0
 SLOW_SENDER_MIN_BYTES_PER_S = 2000
 """The minimum rate at which a frame must arrive: after the grace period, and always while others wait for memory."""
 STALLED_S = 5.0
-"""How far a peer may fall behind that rate while other connections wait for the memory of its request."""
+"""How many seconds a sender may fall behind `SLOW_SENDER_MIN_BYTES_PER_S` while other connections wait for the memory
+of its request.
+"""
 FAST_BYTES_PER_S = 1_000_000
-"""While memory is full, senders with at least this rate go first."""
+"""The rate from which a sender counts as fast. While request memory is full, fast senders are read first."""
 _TOO_SLOW = "it is too slow, and others wait for its request's memory (queued.max.request.bytes)"
 
 
 class SenderPace:
-    """How fast a frame arrives, over the time in which the node reads from its sender. Pure."""
+    """Measures how fast a request arrives, counting only the time in which the node reads from its sender. Pure."""
 
     __slots__ = ("_behind_s", "_checked_bytes", "_counted_s", "_reading_since_s", "_uncounted_s", "is_slow")
 
@@ -28,7 +30,7 @@ class SenderPace:
         self.restart(None)
 
     def restart(self, now_s: float | None) -> None:
-        """Begins a frame. `now_s` is None if the node is not reading."""
+        """Starts measuring a new request. `now_s` is None if the node is not reading."""
         self._reading_since_s = now_s
         self._counted_s = self._uncounted_s = self._behind_s = 0.0
         self._checked_bytes = 0
@@ -41,7 +43,9 @@ class SenderPace:
         self._reading_since_s = now_s if is_reading else None
 
     def classify(self, now_s: float, arrived_bytes: int) -> None:
-        """A shorter time than a tick says more about the node's load than about the sender."""
+        """Marks the sender as slow if it is below `FAST_BYTES_PER_S`. This needs at least one tick of reading, because
+        a shorter time says more about the node's load than about the sender.
+        """
         self.set_reading(self._reading_since_s is not None, now_s)
         reading_s = self._counted_s + min(self._uncounted_s, TICK_S)
         if reading_s >= TICK_S and arrived_bytes < reading_s * FAST_BYTES_PER_S:
@@ -59,7 +63,9 @@ class SenderPace:
 
     @property
     def is_stalled(self) -> bool:
-        """Earlier bytes earn no credit, so a sender that stops after a fast start is stalled too."""
+        """Whether the sender has fallen `STALLED_S` behind the minimum rate. Earlier bytes earn no credit, so a sender
+        that stops after a fast start is stalled too.
+        """
         return self._behind_s >= STALLED_S
 
     @property
@@ -68,7 +74,7 @@ class SenderPace:
 
 
 class WatchedSender(Protocol):
-    """A connection's reader, while a frame is incomplete."""
+    """The part of a connection's reader that `IdleWheel` uses to detect slow senders while a request is incomplete."""
 
     pace: SenderPace
 
@@ -82,7 +88,7 @@ class WatchedSender(Protocol):
 
 
 class WatchedConnection(Protocol):
-    """The part of a connection that the wheel uses. Times are the wheel's."""
+    """The part of a connection that `IdleWheel` uses. Its times come from `IdleWheel.now_s`."""
 
     last_active_s: float
 
@@ -102,7 +108,7 @@ class IdleWheel:
     """
 
     def __init__(self, max_idle_s: float | None, now_s: float) -> None:
-        """`max_idle_s=None` disables the idle timeout."""
+        """Creates an empty timer wheel. `max_idle_s=None` disables the idle timeout."""
         self._max_idle_s = max_idle_s
         self._buckets: dict[int, dict[WatchedConnection, None]] = {}
         self._bucket_of: dict[WatchedConnection, int] = {}
@@ -126,9 +132,11 @@ class IdleWheel:
                 del self._buckets[bucket]
 
     def close_silent(self, connections: Iterable[WatchedConnection]) -> None:
-        """Closes those that have been silent for `STALLED_S`. Others wait for the memory of their queued requests.
+        """Closes each of `connections` that has been silent for `STALLED_S`. Pass only connections whose queued
+        requests hold memory that others wait for.
 
-        Call it before `tick`: judging by the previous tick's time keeps a pause of the node from counting against them.
+        Call this before `tick`: judging by the previous tick's time keeps a pause of the node from counting against
+        them.
         """
         for each in connections:
             if self.now_s - each.last_active_s >= STALLED_S:

@@ -58,7 +58,7 @@ class ConnectionLogin:
         self.state = AUTHENTICATED if session.ends_s is None else EXPIRING
 
     def begin_reauthentication(self) -> None:
-        """Does nothing without a session, or during an authentication (KIP-368)."""
+        """Starts a SASL re-authentication (KIP-368). Does nothing without a session, or during an authentication."""
         if self.session is not None and self.authentication is None:
             self.authentication = self._security.authentication(self.session)
             if self.authentication is not None:

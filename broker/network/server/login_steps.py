@@ -36,7 +36,7 @@ def complete_tls_handshake(connection: Connection, transport: asyncio.BaseTransp
 
 
 def complete_login(connection: Connection, session: Session, *, can_renew: bool) -> None:
-    """Accepts all APIs from an authenticated client until its session expires."""
+    """Completes a SASL login, so that the client may use all APIs until its session expires."""
     server, is_renewed = connection.server, connection.login.session is not None
     if not can_renew:
         server.logins_without_reauthentication[connection.listener_name] += 1
@@ -97,7 +97,9 @@ async def _retry_login_step(
 
 
 def start_during_login(connection: Connection, login: Login, frame: Frame) -> Outcome:
-    """Takes a raw SASL token, which follows a version 0 handshake, or starts a request that needs no login."""
+    """Handles a frame that arrives during SASL authentication. It is either a raw SASL token, after a version 0
+    handshake, or a request for an API that needs no login.
+    """
     if login.takes_tokens:
         token = bytes(frame)
         return run_login_step(connection, lambda: _respond_to_token(connection, login, token))
@@ -120,7 +122,9 @@ def _respond_to_token(connection: Connection, login: Login, token: bytes) -> Par
 
 
 def start_after_expiry(connection: Connection, frame: Frame) -> Outcome:
-    """Closes the connection, unless the request begins a re-authentication."""
+    """Handles a request on an expired SASL session: closes the connection, unless the request begins a
+    re-authentication.
+    """
     if int.from_bytes(frame[:2], "big") == SASL_HANDSHAKE:
         return connection.server.sampler.start_request(frame, connection)
     connection.server.expired_sessions += 1

@@ -22,7 +22,7 @@ from broker.network.server.limits import FAST_BYTES_PER_S, SenderPace
 
 TURN_S: Final = 0.05
 SLOW_TURN_INTERVAL_S: Final = 5 * TURN_S
-"""A slow sender gets a whole turn this often, however many fast ones wait."""
+"""The interval at which a slow sender gets an uninterrupted turn to be read, however many fast senders wait."""
 _LAST_READ_S: Final = 0.002
 
 
@@ -36,7 +36,7 @@ class LargeRequestReader(Protocol):
 
     @property
     def missing_bytes(self) -> int:
-        """The bytes of its large request that have not arrived."""
+        """The number of bytes of the connection's large request that have not arrived yet."""
         ...
 
     @property
@@ -50,9 +50,11 @@ class LargeRequestReader(Protocol):
 class _Turn:
     reader: LargeRequestReader
     is_protected: bool
-    """Whether a fast sender has to wait until the turn is over."""
+    """Whether the turn cannot be interrupted, so that even a fast sender has to wait for its end."""
     missing_bytes_min: int
-    """With fewer missing bytes than this, the bytes beyond the limit exceed one request."""
+    """The lowest `missing_bytes` that the reader may reach in this turn. Below it, the bytes held beyond the memory
+    limit would exceed one request of the largest size.
+    """
     checked_missing_bytes: int
     is_received: bool = False
 
@@ -64,11 +66,13 @@ class OverflowQueue:
         self.waiting: dict[LargeRequestReader, None] = {}
         """The readers that are paused, in the order of their arrival."""
         self.has_delayed = False
-        """Whether a reader has had to wait since the owner has cleared this."""
+        """Whether any reader has had to wait since the server last reset this flag."""
         self._is_memory_full = False
         self._turn: _Turn | None = None
         self._missing_at_first: dict[LargeRequestReader, int] = {}
-        """For the readers that have had a turn or are slow: their missing bytes before their first turn."""
+        """The bytes that each reader was missing before its first turn. It covers the readers that are slow or have had
+        a turn.
+        """
         self._slow_turn_due_s = 0.0
         self._timer: asyncio.TimerHandle | None = None
 
@@ -80,7 +84,8 @@ class OverflowQueue:
             self._pass_turn()
 
     def on_memory_free(self, free_bytes: float) -> None:
-        """Resumes as many readers as could finish. If their bytes do not arrive, the timer resumes the others.
+        """Resumes as many waiting readers as can finish within `free_bytes`. If their bytes do not arrive, a timer
+        resumes the others.
 
         Resuming all at once would fill the memory with the beginnings of requests.
         """
@@ -98,7 +103,9 @@ class OverflowQueue:
         return self._turn is not None and self._turn.reader is reader and not self._turn.is_received
 
     def request_turn(self, reader: LargeRequestReader) -> bool:
-        """Returns whether the reader may go on while memory is full. If not, it is resumed later."""
+        """Asks for permission to keep reading while request memory is full. If the result is False, the reader is
+        resumed later.
+        """
         turn = self._turn
         if turn is not None and self.has_turn(reader):
             self._enforce_bound(turn)
@@ -130,7 +137,9 @@ class OverflowQueue:
         return turn.reader.pace.is_slow and not (turn.is_protected or turn.is_received)
 
     def _pass_turn(self) -> None:
-        """Gives the turn to a waiting reader, if one may have it. The reader that had it then waits."""
+        """Lets the next eligible waiting reader read beyond the memory limit. The reader that had the turn then
+        waits.
+        """
         now_s = self._monotonic()
         is_slow_due = now_s >= self._slow_turn_due_s
         fast = next((each for each in self.waiting if not each.pace.is_slow), None)

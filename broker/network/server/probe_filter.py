@@ -16,7 +16,9 @@ from broker.network.server.receiver import SPARING_BYTES
 WAIT_S: Final = 1.0
 WAITING_MAX: Final = 32
 _FIRST_BYTES: Final = memoryview(bytearray(SPARING_BYTES))
-"""Small, because request memory may be full. Valid until the end of the callback."""
+"""The shared buffer for a new connection's first bytes. It is small, because request memory may be full, and its
+content is valid only until the end of the callback.
+"""
 
 ProtocolFactory = Callable[[], asyncio.BufferedProtocol]
 
@@ -27,13 +29,15 @@ class ProbeFilter:
         self._waiting: dict[_SilentConnection, None] = {}
 
     def accept(self, make: ProtocolFactory) -> asyncio.BaseProtocol:
-        """Returns the protocol for a new connection. `make` is called once it has turned out to be no probe."""
+        """Returns the protocol for a new connection. `make` is called once the connection has turned out not to be a
+        probe.
+        """
         if len(self._waiting) >= WAITING_MAX or self._expects_probes is None or not self._expects_probes():
             return make()
         return _SilentConnection(make, self._waiting)
 
     def release_all(self) -> None:
-        """Passes the waiting connections on, so that the server can close them."""
+        """Hands all waiting connections to the server, so that it can close them."""
         for each in list(self._waiting):
             each.release()
 

@@ -30,7 +30,7 @@ class ListenerLimits(NamedTuple):
 
 
 class ConnectionLimits(NamedTuple):
-    """The inclusive limits of a node; -1 means unlimited."""
+    """The connection limits of a node. Each is inclusive, and -1 means unlimited."""
 
     max_connections: int = NO_LIMIT
     max_per_ip: int = NO_LIMIT
@@ -39,7 +39,9 @@ class ConnectionLimits(NamedTuple):
     max_creation_rate: int = NO_LIMIT
     of_listeners: Mapping[str, ListenerLimits] = MappingProxyType({})
     protected_listener: str | None = None
-    """The inter-broker listener, if clients have others. It is exempt from the node-wide limits."""
+    """The name of the inter-broker listener, if clients have other listeners. It is exempt from the node-wide
+    limits.
+    """
     max_waiting: int = WAITING_MAX
 
 

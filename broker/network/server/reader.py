@@ -55,23 +55,25 @@ class Reader:
         self._transport: asyncio.Transport | None = None
         self.pool = server.pools.choose(None, is_logged_in=is_logged_in)
         self.queued_bytes = 0
-        """The complete frames that have not started, with their size prefixes."""
+        """The size of the complete requests that have not started yet, including their size prefixes."""
         self.retained_bytes = 0
-        """The started requests that handlers still hold."""
+        """The size of the started requests that handlers still hold."""
         self.tls_bytes = 0
         self.charged_bytes = 0
         self.is_reading = True
         self.is_receiving = False
-        """Whether a frame is incomplete. `pace` is that frame's."""
+        """Whether a request has partly arrived. `pace` then measures how fast it arrives."""
         self.is_receiving_large = False
-        """Whether that frame is large, and the connection has agreed to read it. Only memory can pause it then."""
+        """Whether the incomplete request is large, and the connection has begun to read it. Only a lack of request
+        memory can then pause the reading.
+        """
         self.pace = SenderPace()
 
     def open(self, owner: ReaderOwner, transport: asyncio.Transport) -> None:
         self._owner, self._transport = owner, transport
 
     def stop(self) -> None:
-        """Stops reading for good, and drops the incomplete frame."""
+        """Stops reading permanently, and drops the incomplete request."""
         self.end_frame()
         self._receiver.clear()
         self.set_reading(False)
@@ -123,8 +125,9 @@ class Reader:
     # Flow control.
 
     def control(self, wants_input: bool) -> None:
-        """Charges the input, and pauses or resumes reading. `wants_input` says whether the connection has use for a
-        further request."""
+        """Updates the connection's use of request memory, and pauses or resumes reading. `wants_input` says whether the
+        connection can take a further request.
+        """
         receiver = self._receiver
         charge = receiver.allocated_bytes + self.queued_bytes + self.retained_bytes + self.tls_bytes
         if charge != self.charged_bytes or self.pool.is_exhausted:
@@ -194,7 +197,9 @@ class Reader:
 
     @property
     def arrived_bytes(self) -> int:
-        """The bytes of the incomplete frame. A slow sender needs seconds for a TLS record, so its parts count too."""
+        """The bytes of the incomplete request that have arrived. Partial TLS records count too, because a slow sender
+        needs seconds for one.
+        """
         return self._receiver.partial_bytes + self.tls_bytes
 
     @property

@@ -31,7 +31,9 @@ _HTTP_RESPONSE = b"HTTP"
 
 
 def _other_protocol(size: int) -> str | None:
-    """Recognizes another protocol in the first bytes, which means that one side has the wrong port."""
+    """Returns an error message if a frame's size prefix is really the start of TLS or HTTP, otherwise None. That means
+    that one side has the wrong port.
+    """
     first = _SIZE.pack(size)
     if first.startswith(_TLS_HANDSHAKE):
         return "it asks for TLS, which this listener does not speak"
@@ -74,7 +76,7 @@ class Receiver:
         self.allocated_bytes = 0
         """The size of the incomplete frame's buffer."""
         self.has_room = False
-        """Whether that buffer is larger than the bytes in it."""
+        """Whether the incomplete frame's buffer has unused space."""
 
     @property
     def partial_bytes(self) -> int:

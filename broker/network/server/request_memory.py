@@ -24,7 +24,9 @@ SMALL_LOGIN_REQUEST_BYTES: Final = 16 * 1024
 LOGIN_MEMORY_BYTES: Final = 4 << 20
 DEFAULT_BYTES_MAX: Final = 1 << 30
 DEFAULT_SHARE: Final = 1 / 16
-"""The part of the machine's memory that requests may take. Checking and writing them makes copies."""
+"""The default limit of request memory, as a fraction of the machine's memory. It is small because validating and
+writing requests makes copies.
+"""
 NODE_APIS: Final = frozenset(
     {
         apis.FETCH,
@@ -40,8 +42,10 @@ NODE_APIS: Final = frozenset(
         apis.BARNABAS_BACKUP,
     }
 )
-"""Producers wait for these requests, so these must not wait for producers. The API identifies them, because nodes and
-clients may share a listener and a principal."""
+"""The APIs that brokers send to each other, which have their own memory pool. Producers wait for these requests, so
+they must not wait for producers. They are identified by API, because nodes and clients may share a listener and a
+principal.
+"""
 
 
 def choose_default_limit(machine_bytes: int) -> int:
@@ -50,7 +54,7 @@ def choose_default_limit(machine_bytes: int) -> int:
 
 class MemoryUser(Protocol):
     def release_spare_bytes(self) -> int:
-        """Frees the part of its buffer that no bytes have arrived for, and returns that part's size."""
+        """Frees the unused part of the receive buffer, and returns the number of bytes freed."""
         ...
 
 
@@ -65,7 +69,7 @@ class RequestMemory:
         self.overflow = overflow
         self.waiting = overflow.waiting
         self.with_spare_bytes: dict[MemoryUser, None] = {}
-        """The users whose buffers may be larger than the bytes in them."""
+        """The readers whose receive buffers may have unused space, which can be freed when memory is short."""
 
     def change(self, bytes_more: int) -> None:
         self.used_bytes += bytes_more
@@ -83,14 +87,16 @@ class RequestMemory:
             self.overflow.on_memory_free(self.limit_bytes - self.used_bytes)
 
     def may_read_large(self, reader: LargeRequestReader) -> bool:
-        """Returns whether a large request may be read on. If not, the reader is resumed later."""
+        """Returns whether the reader may continue to read its large request. If not, it is resumed later."""
         if self.is_exhausted:
             return self.overflow.request_turn(reader)
         return reader not in self.waiting
 
 
 class MemoryPools(NamedTuple):
-    """Requests wait only for those of their own pool."""
+    """The separate pools of request memory for clients, other nodes and logins. A request waits only for memory in its
+    own pool.
+    """
 
     clients: RequestMemory
     nodes: RequestMemory

@@ -10,11 +10,15 @@ from __future__ import annotations
 from typing import Final
 
 WINDOW_BYTES_MIN: Final = 1536 * 1024
-"""Admits two requests of the usual largest size, so that one arrives while the other is synced."""
+"""The lowest limit for a connection's unanswered bytes. It admits two requests of the usual largest size, so that one
+arrives while the other is synced.
+"""
 WINDOW_BYTES_MAX: Final = 16 << 20
 QUICK_RESPONSE_S: Final = 0.1
 COUNTED_BYTES_MIN: Final = 16 * 1024
-"""The limit on the number of unanswered requests is enough for smaller ones."""
+"""The smallest request that counts towards the limit of unanswered bytes. For smaller ones, the limit on the number of
+unanswered requests is enough.
+"""
 
 
 class RequestWindow:

@@ -16,20 +16,29 @@ from typing import Final
 from common.tcp_info import TcpInfo
 
 NEAR_S: Final = 0.002
-"""A connection with a shorter round trip has no limit."""
+"""The round-trip time below which a connection's fetch responses are not limited."""
 RESPONSE_S: Final = 2.0
 FIRST_BYTES: Final = 128 << 10
-"""Three brokers can send this over 0.5 Mbit/s within ten seconds."""
+"""The initial response size limit for a distant consumer. Three brokers can send this much over 0.5 Mbit/s within ten
+seconds.
+"""
 BYTES_MIN: Final = 32 << 10
 GROWTH_MAX: Final = 8
-"""A short transfer proves little, because many links let a burst pass above their rate."""
+"""The largest factor by which the response size limit grows after one response. A short transfer proves little, because
+many links let a burst pass above their rate.
+"""
 DELAYED_ACK_S: Final = 0.04
-"""A receiver that does not read acknowledges this much later, which makes the round trip look longer."""
+"""The TCP delayed-ACK time of a receiver that is not reading. It makes the round trip look longer, so it is
+subtracted.
+"""
 UNDERESTIMATE_MAX: Final = 3
-"""The delay may also come from the link. A response then takes up to this many times `RESPONSE_S`."""
+"""The largest factor by which subtracting `DELAYED_ACK_S` may shorten the measured round trip. The delay may really
+come from the link, and a response then takes up to this many times `RESPONSE_S`.
+"""
 PAUSE_S: Final = 2.0
-"""A consumer is pausing if it has neither fetched nor waited for the link this long. An application that exits while
-it reads is not, so its next start gets a small response, and its first record soon."""
+"""How long a consumer must neither fetch nor wait for its link to count as paused. An application that exits while it
+reads does not count, so its next start gets a small response, and its first record soon.
+"""
 KEPT_S: Final = 3600.0
 PAUSED_CONSUMERS_MAX: Final = 1000
 
@@ -55,23 +64,25 @@ def _estimate_transfer_s(before: TcpInfo, after: TcpInfo) -> float:
 
 
 class ResponseLimit:
-    """The limit for the responses on one connection."""
+    """The adaptive size limit for the fetch responses on one connection."""
 
     __slots__ = ("_has_delivered", "_last", "_updated_s", "consumer", "max_bytes", "read_order")
 
     def __init__(self, consumer: Hashable, info: TcpInfo, now_s: float, max_bytes: int = FIRST_BYTES) -> None:
         self.consumer = consumer
-        """It is equal for the successive connections of a consumer."""
+        """A key that identifies the consumer across its successive connections."""
         self._last = info
         self._updated_s = now_s
         self.max_bytes = max_bytes
         self._has_delivered = False
-        """Whether the consumer has fetched again after a response that was more than a small one."""
+        """Whether the consumer has fetched again after receiving a response of at least `BYTES_MIN`."""
         self.read_order: dict[object, int] = {}
-        """For a consumer without a session, the place of each partition in its next fetch."""
+        """The position of each partition in the read order of the next fetch, for a consumer without a session."""
 
     def update(self, info: TcpInfo, now_s: float) -> None:
-        """Takes the statistics at the next request, which acknowledges the last response."""
+        """Adjusts the limit from the connection's TCP statistics. Call this at each fetch, which shows that the
+        previous response has arrived.
+        """
         size, transfer_s = info.acked_bytes - self._last.acked_bytes, _estimate_transfer_s(self._last, info)
         self._has_delivered |= size >= BYTES_MIN
         self._last, self._updated_s = info, now_s
@@ -80,7 +91,8 @@ class ResponseLimit:
         self.max_bytes = max(deliverable, BYTES_MIN if transfer_s > RESPONSE_S else self.max_bytes)
 
     def may_pass_on(self, info: TcpInfo, now_s: float) -> bool:
-        """Whether the connection, which has closed with these statistics, has done so during a pause.
+        """Whether the consumer's next connection may inherit this limit, because this one closed while the consumer was
+        paused. `info` has the TCP statistics at the close.
 
         A long unfinished transfer may have timed out because the link has become slower. A limit under which no
         response has arrived may be wrong, as behind a proxy, whose slow link looks like a pause.
@@ -91,15 +103,19 @@ class ResponseLimit:
 
 
 class PausedConsumers:
-    """Keeps the limits of consumers whose connection has closed during a pause, each for the consumer's next one."""
+    """Remembers the response size limits of consumers that disconnected while paused, for their next connections."""
 
     def __init__(self) -> None:
         self._limits: dict[Hashable, list[tuple[int, float]]] = {}
-        """The limits and the times of closing. The consumers of one machine often have the same client id."""
+        """The saved limits of each consumer, with the times at which the connections closed. There can be several,
+        because the consumers on one machine often have the same client id.
+        """
         self._count = 0
 
     def on_closed(self, limit: ResponseLimit, info: TcpInfo | None, now_s: float) -> None:
-        """`info` has the connection's last statistics, if they can still be read."""
+        """Saves a closed connection's limit if its consumer was paused. `info` has the connection's last TCP
+        statistics, or is None if they can no longer be read.
+        """
         if info is None or not limit.may_pass_on(info, now_s):
             return
         if self._count >= PAUSED_CONSUMERS_MAX:

@@ -17,7 +17,9 @@ from broker.network.server.listeners import Server
 from broker.security.mechanisms import UsedCredential
 
 GRACE_S: Final = 2.0
-"""The time for started requests to complete. One of them may be a user's change of its own password."""
+"""How long started requests may take to complete before a revoked connection is closed. One of them may be the user's
+change of its own password.
+"""
 
 
 class RevocationPublisher:
@@ -38,7 +40,7 @@ class RevocationPublisher:
 
 
 def explain_revocation(used: UsedCredential, before: MetadataImage, image: MetadataImage) -> str | None:
-    """Returns None if the credential is still valid."""
+    """Returns why a credential that was used to log in is no longer valid, or None if it still is."""
     if used.is_token:
         token = image.delegation_tokens.tokens.get(used.name)
         if token is None:

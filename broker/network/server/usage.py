@@ -1,4 +1,4 @@
-"""Estimates how much of the node each user takes, at no cost to requests while nobody asks."""
+"""Estimates each user's share of the node's resources. Requests pay for this only while a sample is being taken."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ OTHER_USERS: Final = "other users"
 SAMPLED_REQUESTS: Final = 500
 NS_PER_REQUEST: Final = 20_000
 NS_PER_BYTE: Final = 1
-"""Rough costs of the socket and of TLS, which arise outside the handler."""
+"""With NS_PER_REQUEST, a rough estimate of the CPU time for the socket and TLS, which is spent outside the handler."""
 
 
 class UserCounts:
@@ -47,7 +47,7 @@ class RequestSampler:
         self.left_count = SAMPLED_REQUESTS
 
     def start_request(self, frame: Frame, connection: Connection) -> Outcome:
-        """Passes the request to the server's handler, and measures it if the sample needs it."""
+        """Passes the request to the server's handler, and measures its CPU time if a sample is being taken."""
         if not self.left_count:
             return connection.server.start_request(frame, connection)
         self.left_count -= 1
