@@ -29,7 +29,7 @@ class MemberCause(StrEnum):
     INVALID_REQUEST = "invalid-request"
 
 
-SESSION_TIMEOUT_REMEDY: Final = (
+SESSION_TIMEOUT_REMEDY = (
     "set its session.timeout.ms between the brokers' group.min.session.timeout.ms and group.max.session.timeout.ms"
 )
 _TEXTS: Final[dict[str, tuple[str, str]]] = {
