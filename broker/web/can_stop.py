@@ -1,4 +1,4 @@
-"""The routes that gate a restart.
+"""The HTTP routes that tell whether a node can be restarted safely.
 
     /can-stop       200 if this node can stop, otherwise 503 and the reasons (`client/availability/stop_check.py`)
         nodes=1,2                       asks about these nodes together instead

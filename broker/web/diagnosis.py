@@ -42,14 +42,16 @@ UNCLEANABLE_MAX: Final = 1_000
 _RANDOM_PART: Final = re.compile(r"([0-9a-f]{8})-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}")
 
 RUNS_MAX: Final = 100
-"""Each partition lists its oldest runs, because they hold back the others."""
+"""The most runs (offset ranges with one delivery state) listed per share partition. The oldest are listed, because they
+hold back the others.
+"""
 ALL_RUNS_MAX: Final = 50_000
-"""After this many runs, the remaining partitions report only counts."""
+"""The most runs listed over all share partitions. Beyond this limit, the remaining partitions report only counts."""
 _OPEN: Final = ("available", "delayed", "acquired")
 
 
 async def diagnosis(node: Node, node_id: int, clock: Clock) -> tuple[list[bytes], float]:
-    """Returns the JSON, and the event loop time spent on it."""
+    """Builds the JSON body of `/diagnosis`. Returns it in blocks, with the event loop time spent on it."""
     slices = Slices(clock, thread_cpu_s)
     found: dict[str, Any] = {
         "node": node_id,
@@ -129,7 +131,9 @@ def without_ids(text: str) -> str:
 
 
 def _count_descriptors() -> int:
-    """Listing thousands of them blocks the event loop for milliseconds. From Linux 6.2 on, the size is their number."""
+    """Returns the number of open file descriptors. From Linux 6.2 on, that is the size of /dev/fd, which avoids a
+    listing that would block the event loop for milliseconds.
+    """
     return (sys.platform == "linux" and os.stat("/dev/fd").st_size) or len(os.listdir("/dev/fd"))
 
 
@@ -188,7 +192,9 @@ def _lock_timeout(view: PartitionView, now_ms: int) -> dict[str, int] | None:
 
 
 def _run(run: RunView, now_ms: int) -> dict[str, int]:
-    """A member appears as the CRC-32 of its id, so only a reader that may describe the group can identify it."""
+    """Returns the JSON for one range of a share partition's records. A member appears as the CRC-32 of its id, so only
+    a reader that may describe the group can identify it.
+    """
     found = {"first": run.first_offset, "last": run.last_offset, "deliveries": run.delivery_count}
     if run.state == "acquired":
         held_ms = max(0, now_ms - run.acquired_ms)

@@ -50,18 +50,22 @@ logger = logging.getLogger(__name__)
 
 COMMAND: Final = "gateway-for-node"
 BACKLOG: Final = 1024
-"""Connections wait here while the process starts."""
+"""The length of the accept queue, in which connections wait while the gateway process starts."""
 BIND_TRIES: Final = 20
 BIND_PAUSE_S: Final = 0.1
-"""The gateway of a killed node holds the ports for a moment longer."""
+"""The pause between attempts to bind a port. The gateway of a killed node holds the ports for a moment longer."""
 RESTART_PAUSE_S: Final = 1.0
 RESTART_PAUSE_MAX_S: Final = 30.0
-"""After a failure, such as a key store that is missing during its renewal. The pause doubles with each one."""
+"""The longest pause before restarting a failed gateway process. The pause doubles with each failure, such as a key
+store that is missing during its renewal.
+"""
 LEAVE_S: Final = 3.0
 """The time for the registry and the REST proxy's consumers to leave their groups."""
 
 RegistryDenialListener = Callable[[str, Operation, str], None]
-"""Gets the user, the operation and the topic."""
+"""A callback for a request that the schema registry has denied. Its arguments are the user, the operation and the
+topic.
+"""
 _LogRecord = tuple[str, int, str, tuple[str, Operation, str] | None]
 
 
@@ -74,7 +78,7 @@ class GatewayLauncher:
         self._environment = environment
         self._bound: dict[socket.socket, ServiceBinding] = {}
         self._ipv6: dict[socket.socket, list[socket.socket]] = {}
-        """For each socket on 127.0.0.1 the one on ::1, if it is available."""
+        """The matching socket on ::1 for each socket on 127.0.0.1, where one is available."""
         self._child: ChildProcess | None = None
         self._changing: asyncio.Task[None] | None = None
         """The task that starts the process or waits for its exit."""
@@ -86,9 +90,11 @@ class GatewayLauncher:
         self._has_failed_check = False
         self._checked_s: float | None = None
         self.urls: dict[str, str] = {}
-        """By service name."""
+        """The URL of each service, by service name."""
         self.links: dict[str, str] = {}
-        """The URLs for people, by the service's title. The console's has its access key."""
+        """The URLs to show to people, by the service's title. The console's URL includes its access key, if it
+        has one.
+        """
         self.problems: list[str] = []
         """The configured services that are not served, each with the reason."""
 
@@ -227,7 +233,9 @@ class GatewayLauncher:
             asyncio.get_running_loop().add_reader(bound.fileno(), self._wake)
 
     def _refuse_for_a_while(self, reason: str) -> None:
-        """The process would probably fail again at once, so clients are refused instead of being left waiting."""
+        """Refuses connections for a backoff period after the gateway process has failed. It would probably fail again
+        at once, and clients should not be left waiting.
+        """
         self._has_crashed = True
         pause_s = self._backoff.next_delay()
         logger.warning("%s; it is tried again in %g s", reason, pause_s)
@@ -244,7 +252,7 @@ class GatewayLauncher:
             asyncio.get_running_loop().remove_reader(bound.fileno())
 
     def _wake(self) -> None:
-        """Called when a connection is waiting."""
+        """Starts the gateway process, because a connection is waiting."""
         self._unwatch()
         self._changing = asyncio.get_running_loop().create_task(self._start())
 
@@ -263,7 +271,7 @@ class GatewayLauncher:
         self._child.send(self._launch_message)
 
     def _on_message(self, message: str | _LogRecord) -> None:
-        """Takes an event or a log record."""
+        """Handles a status event or a log record from the gateway process."""
         if not isinstance(message, str):
             self._log_for_child(message)
         elif message == GATEWAY_STARTED:
@@ -329,7 +337,9 @@ def _listen_at(host: str, port: int) -> socket.socket:
 
 
 def _listen_on_ipv6_loopback(bound: socket.socket) -> list[socket.socket]:
-    """Some clients resolve `localhost` only to ::1."""
+    """Returns a list with a listening socket on ::1 if `bound` is on 127.0.0.1 and IPv6 is available. Some clients
+    resolve `localhost` only to ::1.
+    """
     host, port = bound.getsockname()[:2]
     found = bind_ipv6_loopback(port) if host == "127.0.0.1" else []
     try:

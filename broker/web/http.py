@@ -53,7 +53,7 @@ _REASONS: Final = {
 _DAYS: Final = ("Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun")
 _MONTHS: Final = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
 _GZIP_LEVEL: Final = 1
-"""This shrinks a metrics page to a twentieth; higher levels cost more than they save."""
+"""The gzip compression level. Level 1 shrinks a metrics page to a twentieth; higher levels cost more than they save."""
 _GZIP_FORMAT: Final = 16 + zlib.MAX_WBITS
 
 
@@ -95,7 +95,7 @@ class QueryHandler(NamedTuple):
 
 class HttpServer:
     def __init__(self, handlers: Mapping[str, Handler | QueryHandler], clock: Clock, executor: Executor) -> None:
-        """`handlers` maps paths to functions."""
+        """Creates the server without listening. `handlers` maps each path to its handler."""
         self.handlers = handlers
         self.clock = clock
         self._executor = executor
@@ -139,7 +139,9 @@ class HttpServer:
         self._connections.pop(connection, None)
 
     def allows_host(self, header: bytes | None) -> bool:
-        """Browsers always send the header, but the health checks of load balancers may not."""
+        """Whether a request with this Host header is allowed. A missing header is allowed: browsers always send it, but
+        the health checks of load balancers may not.
+        """
         if self.host_names is None or header is None:
             return True
         return is_own(host_name(header.decode("latin-1")) or "", self.host_names)
@@ -203,7 +205,9 @@ class _HttpConnection(asyncio.Protocol):
         self._read()
 
     def eof_received(self) -> bool:
-        """Keeps our side open, because a client may half-close and still expect a response (`nc -N`)."""
+        """Handles the end of the client's input. The connection stays open for a pending response, because a client may
+        half-close and still expect one (`nc -N`).
+        """
         self._has_ended = True
         if self._parser is None:
             return bool(self._early)

@@ -33,11 +33,11 @@ _PLAINTEXT: Final = 0
 
 
 class UnknownStateError(Exception):
-    """This node cannot find out what the check needs."""
+    """This node cannot determine the cluster state that `/can-stop` needs."""
 
 
 class NodeSource:
-    """A `ClusterSource`. The caller limits its time."""
+    """Reads the cluster's state for `/can-stop`. Implements `ClusterSource`; the caller must apply a timeout."""
 
     def __init__(self, node: Node, config: NodeConfig, environment: Environment, stopping: Set[int]) -> None:
         self._node = node
@@ -83,8 +83,11 @@ class NodeSource:
         }
 
     async def directories(self, brokers: Set[int]) -> Mapping[int, Sequence[Directory]]:
-        """The disks of stopping brokers do not matter. No disk does if only dedicated controllers stop, which spares
-        them credentials for the brokers."""
+        """Asks the brokers for the state of their log directories. A broker that does not respond is left out.
+
+        Stopping brokers are not asked, because their disks do not matter. No broker is asked if only dedicated
+        controllers stop, so that those need no credentials for the brokers.
+        """
         registered = self._image.cluster.brokers
         is_relevant = self._config.is_broker or not self._stopping.isdisjoint(registered)
         asked = sorted(brokers - self._stopping) if is_relevant else []
@@ -94,7 +97,7 @@ class NodeSource:
         return found | {node: each for node, each in zip(endpoints, responses, strict=True) if each is not None}
 
     async def health(self, brokers: Set[int]) -> Mapping[int, HealthReport]:
-        """`directories` has asked for the reports on the same connections."""
+        """Returns the brokers' health reports, which `directories` has already fetched on the same connections."""
         return {node: self._health.get(node, HealthReport()) for node in brokers}
 
     def _endpoint_of(self, broker: BrokerRegistration) -> Endpoint:
@@ -109,8 +112,9 @@ class NodeSource:
         return endpoint
 
     async def _ask(self, node: int, endpoint: Endpoint) -> list[Directory] | None:
-        """Returns None if the broker does not respond. The replicas can be many, so they are requested only if
-        needed."""
+        """Fetches a broker's health report and returns its log directories, or None if it does not respond. The
+        replicas can be many, so they are requested only if a directory is full or has failed.
+        """
         environment, security = self._environment, self._node.security.to_brokers
         links = BrokerLinks(self._config, environment.clock, environment.random, security, on_attempt=None)
         peer = links.connector(f"node-{self._config.node_id}-can-stop")(endpoint)

@@ -1,4 +1,5 @@
-"""The node's HTTP endpoints: `/metrics` for Prometheus, and the health checks `/healthz` and `/readyz`.
+"""The node's HTTP endpoints: `/metrics` for Prometheus, and the health checks `/healthz` and `/readyz`. Start with
+`listener.py`.
 
     listener.py                        the routes and their limits; imports almost nothing
     table.py                           the table of all metrics

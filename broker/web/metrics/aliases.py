@@ -21,7 +21,9 @@ from broker.web.metrics.table import METRICS, Metric
 PER_SECOND: Final = "PerSec"
 PERCENT: Final = "Percent"
 IDLE_METER: Final = "RequestHandlerAvgIdlePercent"
-"""Attributes named as percentages that are really the rate of a meter. Other percentages are gauges."""
+"""The one Kafka metric that is named as a percentage but is really the rate of a meter. Other percentages are
+gauges.
+"""
 OF_SENSORS: Final = frozenset({"Produce", "Fetch", "Request", "ControllerMutation", "plugins"}) | {
     f"{copied}Replication" for copied in ("Leader", "Follower", "AlterLogDirs")
 }
@@ -34,9 +36,9 @@ class Alias(NamedTuple):
     name: str
     type: str
     of_all_topics: bool = True
-    """Whether it has the series for all topics together."""
+    """Whether the alias includes the unlabelled series, which is the total over all topics."""
     of_topics: bool = True
-    """Whether it has the series with labels."""
+    """Whether the alias includes the labelled series, such as those of single topics."""
 
 
 class _Bean(NamedTuple):

@@ -47,16 +47,18 @@ Partitions: TypeAlias = Mapping[str, Set[int]]
 
 
 def end_of(replicas: ReplicaManager, topic: str, partition: int, elsewhere: Mapping[int, int]) -> int | None:
-    """Returns the high watermark of a partition. `elsewhere` has those of the topic's partitions that others lead."""
+    """Returns the high watermark of a partition, or None if it is unknown. `elsewhere` has the high watermarks of the
+    topic's partitions that other brokers lead.
+    """
     replica = replicas.find(topic, partition)
     return replica.log.high_watermark if replica is not None and replica.state.is_leader else elsewhere.get(partition)
 
 
 class EndOffsets:
-    """The high watermarks of remote partitions, cached between scrapes."""
+    """The high watermarks of partitions that other brokers lead, cached between scrapes."""
 
     def __init__(self, replicas: ReplicaManager, clock: Clock, timestamp: int = LATEST) -> None:
-        """With the timestamp EARLIEST, it has the log start offsets instead."""
+        """Creates an empty cache. With `timestamp=EARLIEST`, it holds log start offsets instead of high watermarks."""
         self._timestamp = timestamp
         self._replicas = replicas
         self._clock = clock
@@ -64,7 +66,9 @@ class EndOffsets:
         """The brokers that the last scrape queried, by id."""
 
     async def of(self, partitions: Partitions, image: MetadataImage, slices: Slices) -> Ends:
-        """Returns the known high watermarks of remote partitions, possibly more than were requested."""
+        """Returns the known high watermarks of partitions that other brokers lead, possibly more than were
+        requested.
+        """
         own_id = self._replicas.fetchers.settings.broker_id
         ends: defaultdict[str, dict[int, int]] = defaultdict(dict)
         led: defaultdict[int, defaultdict[str, set[int]]] = defaultdict(lambda: defaultdict(set))
@@ -90,7 +94,7 @@ class EndOffsets:
         return ends
 
     async def _ask(self, led: Mapping[int, Partitions]) -> None:
-        """Queries the leaders. `led` has the partitions of each."""
+        """Requests the offsets from the partition leaders. `led` maps each leader's id to its partitions."""
         endpoints = {leader_id: self._replicas.fetchers.endpoint_of(leader_id) for leader_id in led}
         for leader_id, leader in list(self._leaders.items()):
             if endpoints.get(leader_id) != leader.endpoint:
@@ -109,7 +113,7 @@ class EndOffsets:
 
 
 class _Leader:
-    """Another broker, with its last results."""
+    """A connection to another partition leader, with the offsets that it last returned."""
 
     def __init__(self, endpoint: Endpoint, link: LeaderConnection, clock: Clock, timestamp: int) -> None:
         self._timestamp = timestamp

@@ -40,10 +40,10 @@ UNSENT_BYTES_MAX: Final = 128 * 1024 * 1024
 _NOT_YET: Final = "the node is starting"
 
 SHARE_OF_TIME: Final = 5
-"""Building takes at most 1/n of the time."""
+"""Limits the load of scrapes: building a page takes at most 1/SHARE_OF_TIME of the event loop's time."""
 
 Make = Callable[[], Awaitable[tuple[list[bytes], float]]]
-"""Returns a page in blocks, and the event loop time spent on it."""
+"""A function that builds a page. It returns the page in blocks, and the event loop time spent on it."""
 
 
 class SharedPage:
@@ -138,7 +138,9 @@ class MetricsListener:
             logger.info("metrics are served on http://%s/metrics", HostPort(*bound.getsockname()[:2]))
 
     def _find_host_names(self) -> set[str] | None:
-        """Beyond loopback, scrapers may know the node by any name."""
+        """Returns the names allowed in a Host header, or None to allow all. The check applies only on loopback, because
+        remote scrapers may know the node by any name.
+        """
         config = self._config
         is_local = all(ip_address(each.getsockname()[0]).is_loopback for each in self._bound)
         if not (config.metrics_allowed_hosts and is_local):

@@ -47,7 +47,7 @@ _RATES: Final = (("produce", "byte_rate"), ("fetch", "byte_rate"), ("request", "
 PATIENCE_S: Final = 1.0
 
 Space = tuple[int, int]
-"""(total, usable), in bytes."""
+"""The total and the usable space of a disk, in bytes."""
 
 
 class DiskSpace:
@@ -80,7 +80,9 @@ class NodeSamples:
     def __init__(
         self, node: Node, environment: Environment, names: str = USUAL, http: HttpServer | None = None
     ) -> None:
-        """`names` is the value of metrics.names. `http` is the server of the page."""
+        """Prepares the collection of metrics. `names` is the value of metrics.names. `http` is the server of
+        the page.
+        """
         self._node = node
         self._http = http
         self._aliases = metric_aliases(names)
@@ -97,7 +99,7 @@ class NodeSamples:
                 offsets.close()
 
     async def page(self) -> tuple[list[bytes], float]:
-        """Returns the page in blocks, and the event loop time spent on it."""
+        """Builds the metrics page. Returns it in blocks, with the event loop time spent on it."""
         spaces = await self._disk_space.of(self._node.directories.directories)
         samples, slices = Samples(aliases=self._aliases), Slices(self._clock, thread_cpu_s)
         await self._gather(samples, slices, spaces)
@@ -248,7 +250,9 @@ def cleaner_samples(cleaner: LogCleaner, directories: Iterable[str], samples: Sa
 
 
 def authorizer_samples(node: Node, samples: Samples, earlier: ScrapeHistory) -> None:
-    """Apache Kafka has one authorizer for each role of a node."""
+    """Adds the authorizer's metrics. They are labelled with the node's role, because Apache Kafka has one authorizer
+    per role.
+    """
     authorizer = node.quorum.authorizer
     if authorizer is None:
         return

@@ -31,7 +31,9 @@ ALL_TOPICS: Final = ""
 """The topic label of the series for all topics together."""
 
 _HISTOGRAM_STEP: Final = 8
-"""Every nth bucket is exposed, so the bounds grow by a factor of 4.3, starting at 10 us."""
+"""The step between the histogram buckets that are exposed. The exposed bounds grow by a factor of 4.3, starting at 10
+us.
+"""
 _HISTOGRAM_BUCKETS: Final = tuple(range(0, len(BOUNDS_S), _HISTOGRAM_STEP))
 _BOUND_TEXTS: Final = tuple(f"{BOUNDS_S[index]:.3g}" for index in _HISTOGRAM_BUCKETS)
 
@@ -40,10 +42,12 @@ Aliases = Mapping[str, Sequence[Alias]]
 
 
 class Slices:
-    """Yields to the event loop at regular intervals."""
+    """Splits the work on a page into time slices, yields to the event loop between them, and sums the time worked."""
 
     def __init__(self, clock: Clock, cpu_s: Callable[[], float]) -> None:
-        """`cpu_s` returns this thread's CPU time, so that a busy host does not inflate the measured cost."""
+        """Begins the first slice. `cpu_s` returns this thread's CPU time, so that a busy host does not inflate the
+        measured cost.
+        """
         self._clock = clock
         self._cpu_s = cpu_s
         self.worked_s = 0.0
@@ -160,7 +164,9 @@ class _Family:
         self.name_size = sum(len(each.name) for each in self._names) // self.name_count
 
     def head(self, labels: Sequence[str]) -> str:
-        """Returns the text between the name and the value."""
+        """Returns the part of a sample's line between the metric name and the value: its labels and any histogram
+        suffix.
+        """
         metric = self._metric
         if metric.type == "histogram":
             *labels, part = labels
@@ -228,7 +234,7 @@ def text_of(value: float) -> str:
 
 
 def add_histogram(samples: Samples, name: str, durations: DurationHistogram, *labels: str) -> None:
-    """Adds all durations since the start, as a histogram of Prometheus."""
+    """Adds a Prometheus histogram of all durations since the node started."""
     cumulative = list(accumulate(durations.counts))
     for index, text in zip(_HISTOGRAM_BUCKETS, _BOUND_TEXTS, strict=True):
         samples.add(name, cumulative[index], *labels, text)

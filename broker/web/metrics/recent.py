@@ -41,7 +41,7 @@ class RecentRate:
 
 
 class RecentMax:
-    """The maximum of the last minute, from the maxima between scrapes."""
+    """Tracks the maximum of a value over the last minute, given its maximum between each two scrapes."""
 
     __slots__ = ("_seen",)
 

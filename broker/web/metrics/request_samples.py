@@ -23,14 +23,16 @@ NETWORK_PROCESSOR: Final = "0"
 _TIMES: Final = (("total", "totaltimems"), ("queue", "requestqueuetimems"), ("local", "localtimems"))
 _RESPONSE_TIMES: Final = (("response_queue", "responsequeuetimems"), ("response_send", "responsesendtimems"))
 _SOCKET_SERVER: Final = ("kafka_server_socket_server_metrics_", "kafka_server_socketservermetrics_")
-"""The prefix that Strimzi's rules give, and that of Confluent's."""
+"""The two metric name prefixes of the socket server: one from Strimzi's JMX exporter rules, and one from
+Confluent's.
+"""
 _PURGATORIES: Final = (
     ("Produce", "Produce"),
     ("Fetch", "Fetch"),
     ("Rebalance", "JoinGroup"),
     ("ShareFetch", "ShareFetch"),
 )
-"""(Kafka's name of the purgatory, the API whose requests wait in it)"""
+"""Kafka's purgatories, as pairs of the purgatory's name and the API whose requests wait in it."""
 
 
 async def connection_samples(

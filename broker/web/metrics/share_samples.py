@@ -52,7 +52,9 @@ async def share_samples(node: Node, samples: Samples, slices: Slices, ends: Ends
 
 
 async def _lag_samples(node: Node, samples: Samples, slices: Slices, ends: Ends, start_offsets: EndOffsets) -> None:
-    """Records that retention or DeleteRecords has removed do not count."""
+    """Adds the lag of each share partition that this node coordinates. Records that retention or DeleteRecords has
+    removed do not count.
+    """
     replicas = node.broker.replicas
     remote: defaultdict[str, set[int]] = defaultdict(set)
     for _, topic, partition, _ in stored_states(node):
