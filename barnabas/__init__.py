@@ -1,10 +1,14 @@
-"""Barnabas: a Kafka-compatible event broker. The command is `barnabas`; see `barnabas --help`."""
+"""Barnabas: a Kafka-compatible event broker. The command is `barnabas`; see `barnabas --help`.
+
+Start with `__main__.py`, the command's entry point. `testing` has the brokers for users' tests, and `test_node` is the
+process behind them.
+"""
 
 import os
 
 _HERE = os.path.dirname(os.path.realpath(__file__))
 _APP = os.path.join(_HERE, "_app") if os.path.isdir(os.path.join(_HERE, "_app")) else os.path.dirname(_HERE)
-"""The folder of the other packages. Only the command puts it on `sys.path`."""
+"""The folder that contains the product's other packages, such as `broker`. Only the command puts it on `sys.path`."""
 
 
 def __getattr__(name: str) -> str:

@@ -1,3 +1,3 @@
-"""The pytest plug-in of the whole package, under the name that `-p` and `pytest_plugins` know it by."""
+"""Exposes the pytest plug-in of `barnabas.testing` under the module name that `-p` and `pytest_plugins` use."""
 
 from barnabas.testing.plugin import *  # noqa: F403

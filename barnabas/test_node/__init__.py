@@ -1,4 +1,4 @@
-"""The node behind `barnabas.testing`, which serves users' tests.
+"""The broker process behind `barnabas.testing`, which serves users' tests. Start with `node.py`.
 
     test - barnabas/testing (the user's process) == a pair of sockets == main.py - node -+- faults.py - clients
                                                                                          +- links.py - other nodes

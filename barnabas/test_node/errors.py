@@ -2,7 +2,7 @@
 
 
 class UnknownNameError(Exception):
-    """There is no such API, or no such error code."""
+    """A test has named an API or an error code that does not exist."""
 
 
 class ConversionError(Exception):

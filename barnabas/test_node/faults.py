@@ -28,7 +28,7 @@ from protocol.apis import APIS
 from protocol.errors import ApiError, ErrorCode
 
 _HEADER: Final = Struct(">hhih")
-"""API key, version, correlation id, size of the client id."""
+"""The fixed fields of a request header: API key, version, correlation id and the size of the client id."""
 
 
 class _Rule:
@@ -45,18 +45,18 @@ class _Rule:
 
 class Faults:
     def __init__(self, dispatcher: Dispatcher, services: NodeServices, own_listener: str) -> None:
-        """Faults do not apply to `own_listener`."""
+        """Wraps the dispatcher with fault injection. Requests on `own_listener` are exempt."""
         self._dispatcher = dispatcher
         self._services = services
         self._own_listener = own_listener
         self._rules: list[_Rule] = []
         self._refusing: dict[tuple[int, ErrorCode], Dispatcher] = {}
         self._reconnected: asyncio.Future[None] | None = None
-        """Completes when the partition from clients heals; None if there is none."""
+        """A future that completes when the node is no longer cut off from clients. None while it is not cut off."""
         self._test_ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     def add(self, fault: Fault) -> None:
-        """Raises UnknownNameError."""
+        """Adds a fault. Raises UnknownNameError if its API or error code does not exist."""
         self._rules.append(_Rule(fault, self._dispatcher.served))
 
     def clear(self) -> None:
@@ -76,7 +76,7 @@ class Faults:
             self._reconnected = None
 
     def start(self, frame: Frame, connection: Connection) -> Outcome:
-        """Like `Dispatcher.start`, with faults applied."""
+        """Dispatches a request with the faults applied. It replaces `Dispatcher.start`."""
         if connection.listener_name == self._own_listener:
             return self._dispatcher.start(frame, connection)
         if self._reconnected is not None:

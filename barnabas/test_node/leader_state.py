@@ -55,7 +55,9 @@ def log_ends(node: Node, request: LogEnds) -> list[LogEnd]:
 
 
 def shares(node: Node, request: Shares) -> list[Share]:
-    """The progress of a share group, with the complete records after its start offset."""
+    """Returns a share group's progress in each partition: its start offset, and the later ranges that are acknowledged
+    or archived.
+    """
     found = []
     for group_id, topic, partition, state in stored_states(node):
         if group_id == request.group:

@@ -54,7 +54,9 @@ class LinkLoop(_Loop):  # type: ignore[misc]  # uvloop has no types
 
 
 class _Link(asyncio.BufferedProtocol):
-    """A proxy between a connection and its user: the protocol of the former and the transport of the latter."""
+    """A proxy between a connection and the protocol that uses it, which holds back all traffic while the link
+    is cut.
+    """
 
     def __init__(self, user: asyncio.BufferedProtocol, port: int, links: set[_Link]) -> None:
         self.port = port
@@ -63,7 +65,9 @@ class _Link(asyncio.BufferedProtocol):
         self._transport: Any = None
         self._is_cut = False
         self._is_given_up = False
-        """Whether the user closed it during the cut. The peer sees the close after the cut heals."""
+        """Whether this side closed the connection while the link was cut. The peer sees the close after the cut
+        heals.
+        """
         self._unsent: list[Any] = []
 
     def set_cut(self, is_cut: bool) -> None:

@@ -33,7 +33,9 @@ from protocol.errors import ApiError, StorageError
 CHANNEL: Final = 0
 PARENT_CHECK_INTERVAL_S: Final = 1.0
 REMOVALS_MAX: Final = 100
-"""The attempts to delete the files, since the node's threads may still be creating some."""
+"""The most attempts to delete the node's files. One may not suffice, since the node's threads may still be creating
+some.
+"""
 _REQUESTS: Final = {request.__name__: request for request in get_args(Request)}
 _STOPPED: Final = {"result": None}
 
@@ -55,7 +57,7 @@ def run() -> int:
 
 
 def _first_request(channel: socket.socket) -> Start | None:
-    """Returns None if the test process has exited."""
+    """Reads the `Start` request from the channel. Returns None if the test process has exited."""
     length = channel.recv(LENGTH_BYTES, socket.MSG_WAITALL)
     data = channel.recv(int.from_bytes(length, "big"), socket.MSG_WAITALL) if length else b""
     if not data:
@@ -118,7 +120,9 @@ class _Process:
             os._exit(0)
 
     async def _outcome(self, data: bytes) -> dict[str, Any]:
-        """Returns a response even to an invalid request, because the node must keep serving other tests."""
+        """Handles one encoded request and returns its result or failure. Even an invalid request gets a response,
+        because the node must keep serving other tests.
+        """
         try:
             request = _decode_request(data)
             if isinstance(request, Stop):

@@ -9,6 +9,6 @@ from protocol.extensions.refusals import Refusal
 
 
 def format_refusals(rows: list[Refusal]) -> list[str]:
-    """In a test, one refusal is enough to matter."""
+    """Returns a description and a remedy for each refusal. In a test, even a single refusal is reported."""
     found = describe_refusals(rows, command)
     return ["\n  ".join(map(escape, [each.text, *each.remedy.split("\n")])) for each in found]

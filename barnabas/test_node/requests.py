@@ -35,7 +35,7 @@ RETRY_S: Final = 0.02
 READ_BYTES: Final = 8 * 1024 * 1024
 FETCH_VERSION: Final = 12
 PRODUCE_VERSION: Final = 12
-"""The newest versions that identify topics by name, as tests do."""
+"""The Produce version to use. Like FETCH_VERSION, it is the newest that identifies topics by name, as tests do."""
 _ELSEWHERE: Final = frozenset(
     {
         ErrorCode.NOT_LEADER_OR_FOLLOWER,
@@ -59,7 +59,7 @@ class InternalRequests:
         self._cluster_file = node.cluster_file
 
     async def create_topic(self, requested: CreateTopic) -> None:
-        """Raises ApiError."""
+        """Creates a topic. Raises ApiError if that fails."""
         topic = CreateTopicsRequest.CreatableTopic(
             name=requested.topic,
             num_partitions=requested.partitions,
@@ -115,7 +115,9 @@ class InternalRequests:
         return records
 
     async def _read_partition(self, requested: Read, partition: int, offset: int) -> list[Record] | None:
-        """Reads with read_uncommitted, because read_committed would stop at the first open transaction."""
+        """Returns a partition's records from `offset` on, or None if another node leads it. It fetches with
+        read_uncommitted and filters afterwards, because read_committed would stop at the first open transaction.
+        """
         batches: list[RecordBatch] = []
         end_offset, progress_s = None, time.monotonic()
         while True:
@@ -154,7 +156,9 @@ class InternalRequests:
                 await asyncio.sleep(RETRY_S)
 
     def _skip_deleted(self, topic: str, partition: int, offset: int) -> int:
-        """Returns the log start offset, which a failed fetch does not report. Raises ApiError."""
+        """Returns the log start offset at which to continue after OFFSET_OUT_OF_RANGE, because the failed fetch does
+        not report it. Raises ApiError if the offset is past the end instead.
+        """
         start_offset = self._replicas.replica(topic, partition).log.log_start_offset
         if offset >= start_offset:
             message = f"the committed offset {offset} is past the end of {topic}-{partition}"
@@ -162,7 +166,7 @@ class InternalRequests:
         return start_offset
 
     async def configure_group(self, requested: ConfigureGroup) -> None:
-        """Raises ApiError."""
+        """Sets a group's configuration. Raises ApiError if that fails."""
         request = IncrementalAlterConfigsRequest
         configs = [request.AlterableConfig(name=key, value=value) for key, value in requested.settings.items()]
         resource = request.AlterConfigsResource(ResourceType.GROUP, requested.group, configs)
@@ -175,9 +179,9 @@ class InternalRequests:
 
 
 def _committed_batches(batches: Sequence[RecordBatch]) -> list[RecordBatch]:
-    """Omits the batches of open and aborted transactions."""
+    """Returns the data batches that are not part of an open or aborted transaction."""
     is_committed: dict[int, bool] = {}
-    """What each producer's next marker says."""
+    """Whether the next transaction marker of each producer is a commit, by producer id."""
     kept = []
     for batch in reversed(batches):
         if batch.is_control:

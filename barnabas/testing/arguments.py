@@ -71,7 +71,9 @@ def setting_texts(config: Mapping[str, object] | None) -> dict[str, str]:
 
 
 def node_settings(config: Mapping[str, object] | None, apply: str | os.PathLike[str] | None) -> dict[str, str]:
-    """The path of the cluster file is made absolute, because a node runs in a folder of its own."""
+    """Returns the node's settings as text, including the file for `barnabas apply`. Its path is made absolute, because
+    a node runs in a folder of its own.
+    """
     settings = setting_texts(config)
     file = apply or settings.get(_APPLY_FILE)
     return {**settings, _APPLY_FILE: os.path.abspath(file)} if file else settings

@@ -34,8 +34,9 @@ class Broker(Helpers):
 
     @check_arguments
     def __init__(self, config: Mapping[str, str] | None = None, *, apply: str | PathLike[str] | None = None) -> None:
-        """`config` has keys of a `server.properties`. `apply` is a file for `barnabas apply`, which holds after the
-        start and after each reset."""
+        """Configures a broker without starting it. `config` has keys of a `server.properties`. `apply` is a file for
+        `barnabas apply`, which is applied after the start and after each reset.
+        """
         self._config = node_settings(config, apply)
         self._cluster: Members | None = None
         self._was_ended = False
@@ -104,7 +105,9 @@ class Broker(Helpers):
         self.start()
 
     def _end_test(self) -> None:
-        """Leaves a working broker without faults, because fixtures of a wider scope run before the next reset."""
+        """Removes all faults after a test, or resets a broker that is down or paused. Fixtures of a wider scope need a
+        working broker before the next reset.
+        """
         with suppress(BrokerError, OSError):  # The next reset tries again, and reports it.
             if self._running:
                 self._member.process.ask(ClearFaults(ends_test=True))
@@ -113,7 +116,9 @@ class Broker(Helpers):
 
     @property
     def bootstrap_servers(self) -> str:
-        """The broker's address, as `127.0.0.1:PORT`. It stays the same until `stop`; in `kafka`, for the session."""
+        """The broker's address, as `127.0.0.1:PORT`. It stays the same until `stop`, or for the whole session with the
+        `kafka` fixture.
+        """
         return self._member.endpoints[0]
 
     @property

@@ -18,7 +18,9 @@ __tracebackhide__ = True  # pytest shows the test's line instead of these frames
 
 
 def ask(request: Request, channel: socket.socket, deadline_s: float) -> bytearray:
-    """Raises TimeoutError, or another OSError if the node is gone."""
+    """Sends a request to the node and returns its encoded response. Raises TimeoutError, or another OSError if the node
+    is gone.
+    """
     message = encode_request(request)
     ours, theirs = socket.socketpair()
     with ours:
@@ -33,7 +35,7 @@ def ask(request: Request, channel: socket.socket, deadline_s: float) -> bytearra
 
 
 def receive(connection: socket.socket, deadline_s: float) -> bytearray:
-    """Raises TimeoutError, or another OSError if the node is gone."""
+    """Reads one length-prefixed message from the node. Raises TimeoutError, or another OSError if the node is gone."""
     length = int.from_bytes(_read(connection, LENGTH_BYTES, deadline_s), "big")
     return _read(connection, length, deadline_s)
 
@@ -67,7 +69,7 @@ def _read(connection: socket.socket, size: int, deadline_s: float) -> bytearray:
 
 
 def _wait_for_data(deadline_s: float, *sockets: socket.socket) -> None:
-    """Waits until one of them has data, or has been closed by the node. Raises TimeoutError."""
+    """Waits until one of the sockets has data, or has been closed by the node. Raises TimeoutError."""
     poll = select.poll()
     for each in sockets:
         poll.register(each, select.POLLIN)

@@ -23,16 +23,20 @@ CONTROLLER_TIMEOUT_S: Final = 30.0
 
 
 class Cluster(Helpers):
-    """Nodes 1 to `nodes`, each a broker and a controller, each a process of its own.
+    """A cluster for tests, with the node ids 1 to `nodes`. Each node is a separate process, and both broker and
+    controller.
 
     with Cluster(3) as cluster:
-        cluster.kill(cluster.leader("orders"))"""
+        cluster.kill(cluster.leader("orders"))
+    """
 
     @check_arguments
     def __init__(
         self, nodes: int = 3, config: Mapping[str, str] | None = None, *, apply: str | PathLike[str] | None = None
     ) -> None:
-        """`config` has keys of a `server.properties`, for all nodes. `apply` is a file for `barnabas apply`."""
+        """Configures a cluster without starting it. `config` has keys of a `server.properties`, for all nodes. `apply`
+        is a file for `barnabas apply`.
+        """
         if nodes < 1:
             raise ValueError("a cluster has at least one node")
         self._count = nodes

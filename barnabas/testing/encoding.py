@@ -22,7 +22,7 @@ __tracebackhide__ = True  # pytest shows the test's line instead of these frames
 
 LENGTH_BYTES: Final = 4
 TOKEN: Final = b"\0"
-"""Sent to the node with a socket's descriptor, and echoed once the descriptor has arrived."""
+"""The byte that accompanies a socket's descriptor to the node. The node echoes it once the descriptor has arrived."""
 
 
 def frame(data: bytes) -> bytes:
@@ -30,7 +30,7 @@ def frame(data: bytes) -> bytes:
 
 
 def encode_request(request: Request) -> bytes:
-    """Returns a whole frame."""
+    """Encodes a request as length-prefixed JSON."""
     fields = {field.name: getattr(request, field.name) for field in dataclasses.fields(request)}
     return frame(json.dumps([type(request).__name__, fields], default=lambda data: b64encode(data).decode()).encode())
 

@@ -1,4 +1,4 @@
-"""The exception of the brokers for tests."""
+"""The exception that `Broker` and `Cluster` raise."""
 
 
 class BrokerError(Exception):

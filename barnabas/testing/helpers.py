@@ -66,7 +66,7 @@ class Helpers(ABC):
 
     @property
     def _connected(self) -> list[Member]:
-        """Those of them that are not cut off from the majority of the nodes."""
+        """The nodes that clients can reach and that are not cut off from the majority of the nodes."""
         return self._members
 
     def __reduce__(self) -> NoReturn:
@@ -123,7 +123,7 @@ class Helpers(ABC):
     def create_topic(
         self, name: str, partitions: int = 1, *, replication_factor: int = -1, config: Mapping[str, str] | None = None
     ) -> None:
-        """Creates a topic. `config` has keys of topics, such as `cleanup.policy`."""
+        """Creates a topic. `config` has topic settings, such as `cleanup.policy`."""
         request = CreateTopic(name, partitions, replication_factor, setting_texts(config))
         self._first.process.ask(request)
 
@@ -191,14 +191,16 @@ class Helpers(ABC):
     async def wait_for_records_async(
         self, topic: str, count: int = 1, *, timeout: float = 10.0, uncommitted: bool = False
     ) -> list[Record]:
-        """The async variant, which lets other tasks run while it waits."""
+        """Waits until a topic exists and has at least `count` records, and returns all of them. Other tasks run
+        meanwhile. Raises TimeoutError.
+        """
         return await _run_async(self._until_records(topic, count, timeout, uncommitted))
 
     # Groups.
 
     @check_arguments
     def configure_group(self, group: str, config: Mapping[str, str]) -> None:
-        """Sets keys of groups, such as `share.auto.offset.reset`. The group need not exist yet."""
+        """Sets a group's configuration, such as `share.auto.offset.reset`. The group need not exist yet."""
         request = ConfigureGroup(group, setting_texts(config))
         for member in self._connected or [self._first]:  # Each node responds once it has applied the change.
             member.process.ask(request)
@@ -236,7 +238,9 @@ class Helpers(ABC):
         _run_blocking(self._until_consumed(topic, group, timeout), "wait_until_consumed_async")
 
     async def wait_until_consumed_async(self, topic: str, group: str, *, timeout: float = 10.0) -> None:
-        """The async variant, which lets other tasks run while it waits."""
+        """Waits until the topic and the group exist, and the group has committed all records. Other tasks run
+        meanwhile. Raises TimeoutError.
+        """
         await _run_async(self._until_consumed(topic, group, timeout))
 
     # Faults.
@@ -285,7 +289,7 @@ class Helpers(ABC):
         return "\n".join(lines)
 
     def log_sizes(self) -> dict[int, int]:
-        """Returns how many bytes the log of each node has."""
+        """Returns the size in bytes of each node's log output, by node id."""
         return {member.id: member.process.log_size for member in self._all_members}
 
     @check_arguments

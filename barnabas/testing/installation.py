@@ -1,4 +1,4 @@
-"""Finds the Barnabas that runs the nodes of tests.
+"""Finds the Barnabas installation that runs the test nodes.
 
 `barnabas.testing` starts the package that it is part of. `pytest_barnabas` starts a `barnabas` command that has its own
 environment. Their messages are not versioned, so both must be of one release.
@@ -29,13 +29,17 @@ VARIABLE: Final = "BARNABAS_COMMAND"
 VERSION_TIMEOUT_S: Final = 60.0
 _IS_BUNDLED: Final = __package__ == BUNDLED_NAME
 _FOREIGN: Final = ("COV_CORE_", "COVERAGE_PROCESS_", "PYTHONWARNINGS", "PYTHONASYNCIODEBUG", "PYTHONPATH")
-"""Environment variables of the tests that would slow the node down, or break it by warnings or the user's modules."""
+"""The prefixes of environment variables that a node does not inherit from the tests. They would slow it down, or break
+it through warnings or the user's modules.
+"""
 
 
 @functools.cache
 def defers_to_bundled_copy() -> bool:
-    """Whether this is `pytest_barnabas` beside the whole package. Both names must then give the same classes, or
-    `except BrokerError` would depend on the plug-in that pytest happened to load."""
+    """Whether this is the separate `pytest_barnabas` distribution, and the full `barnabas` package is installed too.
+    Both names must then give the same classes, or `except BrokerError` would depend on the plug-in that pytest happened
+    to load.
+    """
     package = None if _IS_BUNDLED else _package_folder("barnabas")
     if package is None or not (package / "testing").is_dir():
         return False
@@ -67,7 +71,9 @@ def node_environment() -> dict[str, str]:
 
 
 def _find_command() -> str:
-    """Returns an absolute path, because a node runs in a folder of its own."""
+    """Finds the `barnabas` command, or raises BrokerError. The path is absolute, because a node runs in a folder of its
+    own.
+    """
     if chosen := os.environ.get(VARIABLE):
         found = shutil.which(os.path.expanduser(chosen))
         problem = f"{VARIABLE} is {chosen!r}, which is not an executable file"

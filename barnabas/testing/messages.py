@@ -28,7 +28,7 @@ class Start:
     settings: dict[str, str]
     cluster_id: str
     directory: str
-    """The node's folder, which it removes when the tests are gone."""
+    """The node's data folder, which the node removes when the tests have ended."""
     parent: int
     """The id of the test process. The node exits when that process ends."""
     peers: dict[int, list[int]] = field(default_factory=dict)
@@ -97,7 +97,7 @@ class LeaderRequest:
 
 @dataclass
 class LogEnds(LeaderRequest):
-    """Requests a list of `LogEnd`."""
+    """Requests the high watermark and log end offset of each partition, as a list of `LogEnd`."""
 
 
 @dataclass
@@ -119,26 +119,30 @@ class Read(LeaderRequest):
 
 @dataclass
 class Committing(LeaderRequest):
-    """Requests the ids of the transactions that this node has committed, but whose markers a topic may still lack."""
+    """Requests the transactional ids whose commit this node has decided, but whose markers `written_topic` may still
+    lack.
+    """
 
     written_topic: str
 
 
 @dataclass
 class Decode:
-    """Asks for the JSON of a key or a value that has a schema's id."""
+    """Requests the JSON form of a key or value that was serialized with a registered schema."""
 
     registry_url: str
     data: bytes
     topic: str | None = None
-    """None if the record is not known."""
+    """The record's topic, or None if only its bytes are known."""
     part: str = "value"
     headers: list[tuple[str, bytes | None]] = field(default_factory=list)
 
 
 @dataclass
 class Encode:
-    """Asks for the bytes of a JSON value: under `schema`, which is registered, or under the subject's latest."""
+    """Requests the serialized bytes of a JSON value. It uses `schema`, which is registered first, or else the subject's
+    latest schema.
+    """
 
     registry_url: str
     json: bytes
@@ -149,7 +153,9 @@ class Encode:
 
 @dataclass
 class Committed(LeaderRequest):
-    """Requests a group's committed offsets as (topic, partition, offset); none if another partition has the group."""
+    """Requests a group's committed offsets as (topic, partition, offset). The list is empty unless the group is stored
+    in one of the request's partitions of `__consumer_offsets`.
+    """
 
     group: str
 
@@ -211,7 +217,7 @@ class Fault:
 @dataclass
 class ClearFaults:
     ends_test: bool = False
-    """Whether to drop the delayed requests too."""
+    """Whether to also drop the requests that a fault is currently delaying."""
 
 
 @dataclass

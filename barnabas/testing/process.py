@@ -52,12 +52,12 @@ class NodeProcess:
         self._process: subprocess.Popen[bytes] | None = None
         self._channel: socket.socket | None = None
         self._owner = os.getpid()
-        """The process that has started the node."""
+        """The id of the process that started the node."""
         self._stop_timeout_s = scale_timeout(STOP_TIMEOUT_S)
         self._log: Any = None
         self._command: list[str] = []
         self.deferred: list[Request] = []
-        """What `tell` was given while the node was paused or down."""
+        """The requests to send once the node is resumed or restarted; see `tell`."""
 
     @property
     def is_running(self) -> bool:
@@ -117,7 +117,7 @@ class NodeProcess:
             self.ask(request)
 
     def ask(self, request: Request, expected: Any = None, timeout_s: float = ANSWER_TIMEOUT_S) -> Any:
-        """Returns the node's response as the expected type. Raises BrokerError."""
+        """Sends a request to the node, and returns its response as the expected type. Raises BrokerError."""
         if self.is_paused:
             raise BrokerError(f"node {self.id} is paused, and does not answer")
         asking = partial(channel.ask, request)

@@ -32,7 +32,9 @@ SHARE_STATE_TOPIC: Final = "__share_group_state"
 
 class Queries:
     def __init__(self, reachable: Callable[[], list[Member]]) -> None:
-        """`reachable` returns at least one node. The first creates topics."""
+        """Creates the query helper. `reachable` must return at least one node; the first one is used to create
+        topics.
+        """
         self._reachable = reachable
 
     def leaders(self, topic: str, *, creates: bool = False) -> dict[int, Member]:
@@ -78,8 +80,9 @@ class Queries:
         return all(end.high_watermark == end.end_offset for end in self._ends(topic))
 
     def await_replication(self, topic: str) -> None:
-        """A write with acks=1 returns before the followers have it. The wait is short and never fails, because a test
-        may have stopped the replication on purpose."""
+        """Waits briefly until the topic's current records are replicated, because a write with acks=1 returns before
+        the followers have it. The wait never fails, because a test may have stopped the replication on purpose.
+        """
         ends = self._ends(topic)
         written = {end.partition: end.end_offset for end in ends}
         deadline_s = clock.monotonic() + scale_timeout(REPLICATION_WAIT_S)
@@ -90,7 +93,9 @@ class Queries:
             ends = self._ends(topic)
 
     def _await_markers(self, topic: str) -> None:
-        """A commit returns before its markers are written. Until then, its records look like an open transaction's."""
+        """Waits until committed transactions have their markers in the topic. A commit returns before its markers are
+        written, and until then its records look like those of an open transaction.
+        """
 
         def committing() -> set[str]:
             return set(self._ask_leaders(TRANSACTION_STATE_TOPIC, partial(Committing, written_topic=topic), list[str]))

@@ -1,4 +1,4 @@
-"""Writes the Python values that serializers take as the JSON that the node encodes with a schema."""
+"""Converts the Python values that serializers accept to JSON, which the node then encodes with a schema."""
 
 from __future__ import annotations
 
@@ -11,7 +11,9 @@ __tracebackhide__ = True  # pytest shows the test's line instead of these frames
 
 
 def to_json(value: object) -> str:
-    """Raises TypeError. `json.dumps` cannot write a Decimal as a number with all its digits."""
+    """Converts a value to JSON text, or raises TypeError. Unlike `json.dumps`, this writes a Decimal as a number with
+    all its digits.
+    """
     match value:
         case Decimal():
             return str(value)
