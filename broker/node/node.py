@@ -1,16 +1,23 @@
 """A node: starts its components in order, and stops them in reverse order.
 
-Up:    directories locked and identified -> sockets bound (ports are known, nothing accepts) -> Raft and the loader; the
-       controller's listener accepts, for the quorum cannot elect anyone before -> beside them the partitions' logs ->
-       publishers -> the broker registers, catches up -> its sockets accept -> unfenced -> clients are served
-Down:  leaderships handed over, unfenced no more -> coordinators -> requests in progress answered -> Raft, which needs
-the
-       controller's listener until another leads, and with it all changes to replicas -> logs flushed, closed and
-       marked clean -> locks given up
+Startup:
 
-`broker_role.py` and `quorum_member.py` make the parts, `node_logs.py` opens the logs. A node has the role of a broker,
-of a controller, or both. Without that of a broker there are no partitions here, and without that of a controller Raft
-only observes.
+1. Lock the directories and check their identity.
+2. Bind the sockets, so that the ports are known. Nothing accepts connections yet.
+3. Start Raft, the metadata loader and the controller's listener, which the quorum needs for an election. Load the
+   partitions' logs meanwhile.
+4. Install the metadata publishers. The broker registers and catches up with the metadata.
+5. Accept connections on the broker's listeners. Serve clients once the broker is unfenced.
+
+Shutdown:
+
+1. Hand over the partition leaderships in a controlled shutdown, which fences the broker.
+2. Stop the coordinators, and answer the requests in progress.
+3. Stop Raft, which ends all changes to replicas. Raft needs the controller's listener until another node leads.
+4. Flush and close the logs, mark the shutdown as clean, and release the locks.
+
+`broker_role.py` and `quorum_member.py` create the components, and `node_logs.py` opens the logs. A node is a broker, a
+controller, or both. Only a broker hosts partitions. On a node that is not a controller, Raft only observes.
 
 Each started component immediately registers its shutdown step (`_down`), so a start that fails half way undoes itself.
 
@@ -443,7 +450,7 @@ class Node:
             replayed.cancel()
 
     async def _until_loaded(self, condition: Callable[[], bool]) -> None:
-        """Waits until `condition` is true, checking it whenever the metadata loader has caught up."""
+        """Waits until `condition` is true, checking it whenever the metadata loader becomes idle."""
         fulfilled = asyncio.Event()
         self.quorum.loader.add_rest_listener(lambda: fulfilled.set() if condition() else None)
         if not condition():
