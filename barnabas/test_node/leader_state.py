@@ -25,7 +25,7 @@ T = TypeVar("T")
 
 _OFFSET_READER: Final = ClientInfo(CLIENT_ID, "/127.0.0.1", api_version=7)
 _DONE: Final = (2, 4)
-"""The delivery states acknowledged and archived."""
+"""The codes of the two final delivery states of a share group's records: acknowledged and archived."""
 
 
 def is_ready(node: Node, request: LeaderRequest) -> bool:

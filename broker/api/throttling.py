@@ -72,7 +72,9 @@ class Charges(msgspec.Struct, eq=False):
 
     @property
     def fetch_max_bytes(self) -> float:
-        """The largest fetch that the quota allows. A larger one would always be throttled and never return data."""
+        """The largest fetch response that the client's quota allows. A larger one would always be throttled and never
+        return data.
+        """
         return math.inf if self.is_exempt else self._quotas.fetch.most_at_once(*self.client)
 
     def fetched(self, response_size: Callable[[], int]) -> int:

@@ -148,7 +148,7 @@ class Node:
         self.page = None if new_page is None else new_page(self)
         self.cluster_file = ClusterFileState(environment.clock)
         self.pending_startup: str | None = None
-        """Why a node that has started does not report ready yet."""
+        """The reason why a node that has started does not report itself ready yet, or None."""
         self._down = AsyncExitStack()
         self._down.callback(environment.executor.close)
 

@@ -38,7 +38,7 @@ class Sample(NamedTuple):
 
 
 class LevelHistory:
-    """The recent samples of one resource. Pure."""
+    """The recent usage samples of one resource, such as CPU or memory, from which saturation is detected. Pure."""
 
     def __init__(self, high_level: float) -> None:
         self._high_level = high_level

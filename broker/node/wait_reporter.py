@@ -37,7 +37,7 @@ class WaitReporter:
             self._task.cancel()
 
     def explained(self, problem: str) -> str:
-        """Returns the problem with its known causes."""
+        """Returns `problem`, followed by what the node is waiting for and its current errors with other nodes."""
         what = self._what()
         return "; ".join([problem, *([f"it waits for {what}"] if what else []), *self._peer_errors.active_errors()])
 

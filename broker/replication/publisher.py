@@ -121,7 +121,7 @@ class ReplicaPublisher:
         """The high watermarks that were checkpointed before this start; empty once the first image has been applied."""
         self._is_first = True
         self._lock = asyncio.Lock()
-        """Held while logs are created or deleted."""
+        """The lock that is held while logs are created, deleted or replaced."""
         self._to_retry: dict[TopicPartition, Uuid] = {}
         """Partitions whose logs are retried because of a full disk or a foreign folder, with their topic ids."""
         self._settings: dict[tuple[tuple[str, str], ...], TopicSettings] = {}
@@ -345,7 +345,9 @@ class ReplicaPublisher:
         return True
 
     def _adopt_future(self, wanted: _LocalPartition) -> bool:
-        """Hosts the copy that an interrupted move has left. Returns False if the log has to be created."""
+        """Hosts the future log that an interrupted directory move has left. Returns False if the log has to be
+        created.
+        """
         name = wanted.topic_partition
         try:
             future = self._manager.moves.adopt(name, wanted.topic_id, wanted.registration.directory(self._node_id))

@@ -88,7 +88,7 @@ class RemoteFetches(Protocol):
 class RemoteStatus(Protocol):
     @property
     def store_error(self) -> str:
-        """Why the store cannot be used, or empty."""
+        """The reason why the object store cannot be used, or an empty string."""
         ...
 
     def describe(self, replica: Replica) -> TieredPartition | None:
@@ -115,8 +115,9 @@ class RemoteTier(Protocol):
         ...
 
     async def compare_copies(self, replica: Replica, offset: int) -> ComparedCopies:
-        """Compares the local records with their remote copies, after replicas have differed at the offset. Raises
-        ApiError, DecodeError, OSError or StorageError."""
+        """Compares the local records with their copies in remote storage, after replicas were found to differ at the
+        offset. Raises ApiError, DecodeError, OSError or StorageError.
+        """
         ...
 
     async def remote_prefix(self, replica: Replica, leader_id: int, leader_epoch: int, log: Log) -> RemotePrefix | None:

@@ -24,7 +24,7 @@ from protocol.ids import TopicPartition
 from protocol.throttled_replicas import DIRECTORY_RATE, FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS
 
 ALL: Final = None
-"""Stands for all partitions of a topic."""
+"""The value that stands for all partitions of a topic in a list of throttled partitions."""
 
 
 class SampledRate(WindowedSum):

@@ -36,13 +36,13 @@ if TYPE_CHECKING:
 
 TIMEOUT_S: Final = 15.0
 CHECKS_MAX: Final = 4
-"""The limit of concurrent checks."""
+"""The maximum number of `/can-stop` checks that run concurrently."""
 INTENT_MAX_S: Final = 600
 DIGITS_MAX: Final = 10
 
 
 class _BadRequestError(Exception):
-    """The query is invalid."""
+    """The HTTP request's query parameters are invalid."""
 
 
 class StopRoutes:

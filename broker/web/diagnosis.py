@@ -126,7 +126,7 @@ async def _groups(node: Node, slices: Slices) -> tuple[dict[str, dict[str, Any]]
 
 
 def without_ids(text: str) -> str:
-    """Truncates the random parts of ids in a text."""
+    """Shortens each UUID in the text to its first eight digits, so that member ids are not disclosed."""
     return _RANDOM_PART.sub(lambda match: f"{match[1]}...", text)
 
 

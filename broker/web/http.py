@@ -58,7 +58,7 @@ _GZIP_FORMAT: Final = 16 + zlib.MAX_WBITS
 
 
 class Blocks:
-    """A large body, as a list of blocks."""
+    """A large HTTP response body, stored as a list of byte strings and compressed on demand."""
 
     def __init__(self, blocks: Sequence[bytes], executor: Executor) -> None:
         self.blocks = blocks

@@ -41,7 +41,7 @@ reads it in slices.
 
 _KEY: Final = itemgetter(0)
 _SIZE: Final = 5
-"""The index of the size in `Fetched`."""
+"""The position of the record bytes' size in a `Fetched` tuple."""
 
 Handle = Callable[[FetchRequest, RequestContext], HandlerResult]
 

@@ -29,7 +29,7 @@ class AddressQuota:
         self._clock = clock
         self._default: float | None = None
         self._limits: dict[str, float] = {}
-        """The limits by address, in the format of `address_of`."""
+        """The connection rate limits of individual IP addresses, keyed in the format of `address_of`."""
         self._limits_of_names: dict[str, float] = {}
         self._hosts = HostAddresses(KEY, self._apply_names)
         self._limits_by_name: dict[str, float] = {}

@@ -40,7 +40,7 @@ class Admission:
         self.queue_key: Hashable = None
         """The key of the queue in which the connection's TLS handshake waits."""
         self._step: Callable[[], None] | None = None
-        """The step of the TLS handshake that has not run yet."""
+        """The pending step of the TLS handshake, if one is waiting to run."""
         self._throttle: asyncio.TimerHandle | None = None
 
     @property

@@ -35,7 +35,7 @@ class SenderPace:
         self._counted_s = self._uncounted_s = self._behind_s = 0.0
         self._checked_bytes = 0
         self.is_slow = False
-        """Whether the sender has shown that it is below `FAST_BYTES_PER_S`."""
+        """Whether the sender has been measured to be slower than `FAST_BYTES_PER_S`."""
 
     def set_reading(self, is_reading: bool, now_s: float) -> None:
         if self._reading_since_s is not None:

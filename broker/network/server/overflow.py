@@ -27,7 +27,7 @@ _LAST_READ_S: Final = 0.002
 
 
 class LargeRequestReader(Protocol):
-    """The part of a connection's reader that the queue uses."""
+    """The part of a connection's reader that `OverflowQueue` uses."""
 
     pace: SenderPace
 
@@ -126,7 +126,7 @@ class OverflowQueue:
             self._turn.is_received = True
 
     def on_released(self, reader: LargeRequestReader) -> None:
-        """Records that the reader has no complete request in memory."""
+        """Records that the reader's complete requests have left memory, which ends its turn."""
         if self._turn is not None and self._turn.reader is reader and self._turn.is_received:
             self._turn = None
             self._pass_turn()

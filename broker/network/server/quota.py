@@ -35,7 +35,7 @@ class ConnectionLimits(NamedTuple):
     max_connections: int = NO_LIMIT
     max_per_ip: int = NO_LIMIT
     per_ip_overrides: Mapping[str, int] = MappingProxyType({})
-    """The limits by address, in the format of `address_of`."""
+    """The connection limits of individual IP addresses, keyed in the format of `address_of`."""
     max_creation_rate: int = NO_LIMIT
     of_listeners: Mapping[str, ListenerLimits] = MappingProxyType({})
     protected_listener: str | None = None

@@ -64,7 +64,7 @@ class Receiver:
         self.max_bytes = max_bytes
         """The maximum size of subsequent frames."""
         self._rest = b""
-        """An incomplete size prefix."""
+        """The bytes received so far of the next frame's size prefix, while that is incomplete."""
         self._frame: bytearray | None = None
         self._filled = 0
         self._size = 0

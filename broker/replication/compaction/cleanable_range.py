@@ -49,13 +49,13 @@ class LogSummary(NamedTuple):
 
 
 class CleanableRange(NamedTuple):
-    """The part of a log that a pass could compact."""
+    """The part of a log that one compaction pass could compact, and whether a pass is worthwhile."""
 
     first_dirty_offset: int
     is_reset: bool
     """Whether the checkpoint was ignored, because its offset is outside the log."""
     end_offset: int
-    """The base offset of the first segment that stays as it is."""
+    """The end of the cleanable range: the base offset of the first segment that is not compacted."""
     clean_bytes: int
     dirty_bytes: int
     delay_ms: int

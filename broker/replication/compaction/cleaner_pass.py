@@ -42,7 +42,7 @@ RETRY_S: Final = 1.0
 
 
 class CleanerConfig(msgspec.Struct, frozen=True):
-    """The resource limits of a pass."""
+    """The memory and I/O buffer limits of one compaction pass."""
 
     map_bytes: int
     map_load_factor: float
@@ -170,7 +170,7 @@ class CleanerPass:
             report.cancel()
 
     async def _replace(self, old: Sequence[Segment], replacement: Replacement) -> None:
-        """Swaps the new segment in, unless the log has changed."""
+        """Replaces the `old` segments with their compacted version, unless the log has changed meanwhile."""
         log = self._log
         if replacement.removed_tombstones_end and self._is_wanted:
             await self._manager.removed_tombstones.record_compaction(self.replica, replacement.removed_tombstones_end)

@@ -58,7 +58,7 @@ FIRST_PAUSE_S: Final = 60.0
 LONGEST_PAUSE_S: Final = 3600.0
 """The initial and maximum backoff for a log whose pass has failed."""
 MAP_BYTES_MAX: Final = 2**31 - 1
-"""The largest map of one compactor, as in Kafka."""
+"""The maximum size of one compactor's map from keys to offsets, as in Kafka."""
 IO_BUFFER_BYTES_MIN: Final = 16 * 1024
 """The minimum size of the read buffer and of the write buffer. With less, every batch would need its own read."""
 
@@ -69,7 +69,7 @@ class CleanerStats:
     def __init__(self, now_ms: int) -> None:
         self.last_inspection_ms = now_ms
         self.dirty_ratio = 0.0
-        """The maximum over all logs at the last inspection."""
+        """The highest dirty ratio of all compacted logs at the last inspection."""
         self.delay_ms = 0
         """The longest time by which a log exceeded max.compaction.lag.ms at the last inspection."""
         self._last: deque[CompactionStats] = deque()
@@ -98,7 +98,7 @@ class CleanerStats:
 
 
 def describe_pass(cleanable: CleanableRange, result: CompactionResult) -> str:
-    """Summarizes a finished pass in one line."""
+    """Summarizes a finished compaction pass in one log line."""
     stats = result.stats
     seconds = max(stats.seconds, 0.001)
     text = (

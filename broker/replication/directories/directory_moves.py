@@ -42,9 +42,9 @@ logger = logging.getLogger(__name__)
 
 COPY_BYTES: Final = 1024 * 1024
 COPIES_PER_ROUND: Final = 16
-"""The number of copies between checks that the move is still wanted."""
+"""The number of chunks that a directory move copies before it checks again that it is still wanted."""
 LAST_BYTES_MAX: Final = 2 * 1024 * 1024
-"""The most bytes copied while appends are paused, which takes a few milliseconds."""
+"""The most bytes that a directory move copies while appends are paused. That takes a few milliseconds."""
 PREFERRED_MAX: Final = 10_000
 """The maximum number of partitions whose requested log directory is remembered until they are created on this broker.
 Beyond this limit, the oldest requests are forgotten.
@@ -56,7 +56,7 @@ AssignDirectory = Callable[[Uuid, int, Uuid], None]
 
 
 class MoveHost(Protocol):
-    """The part of the replica manager that moves use."""
+    """The part of the replica manager that `DirectoryMoves` uses."""
 
     checkpoints: CheckpointWriter
     clock: Clock
@@ -88,7 +88,7 @@ class _Move:
         self.path = path
         self.future = future
         self.previous = previous
-        """An earlier move of the partition to another directory, which has to be cleaned up first."""
+        """The task of an earlier move of the same partition, which must finish its cleanup before this move starts."""
         self.is_cancelled = False
         self.task: asyncio.Task[None] | None = None
 

@@ -42,7 +42,7 @@ CATCHING_UP_AT_ONCE: Final = SYNC_THREADS
 
 _Flush = tuple["Replica", FlushJob]
 _Result = tuple[list[Exception | None], float]
-"""The error of each job, and the mean duration of one."""
+"""The result of a group of flushes: the error of each job, if any, and the mean duration of a job."""
 
 
 class _DirectoryQueue:
@@ -69,7 +69,7 @@ class Flusher:
         self._loop = asyncio.get_running_loop()
         self._queues: dict[str, _DirectoryQueue] = {}
         self._again: set[Replica] = set()
-        """Replicas that are flushed once more when their running flush is done."""
+        """The replicas that need another flush when their running flush is done."""
         self._running: set[asyncio.Future[list[_Result]]] = set()
         self.durations = DurationHistogram()
         """How long syncs took, including their wait for the thread."""

@@ -36,7 +36,7 @@ WAITS_SAMPLE_S: Final = 0.001
 and reuse adds at most this much error.
 """
 STRETCH_S: Final = 0.005
-"""How long the thread works before it reports results to the event loop."""
+"""The longest time that a directory's thread works before it reports results to the event loop."""
 
 ReadWaits: TypeAlias = Callable[[], ThreadWaits]
 """A function that returns the wait counters of the calling thread."""
@@ -160,7 +160,7 @@ class DirectoryThread:
             asyncio.get_running_loop().call_soon(self._start)
 
     async def finish(self) -> None:
-        """Waits until there is nothing left to do."""
+        """Waits until the directory's thread has finished all queued work."""
         while self._waiting:
             turn = asyncio.Event()
             self.run(lambda: None, lambda _, turn=turn: turn.set())  # type: ignore[misc]

@@ -67,7 +67,7 @@ class SyncFastPath:
             await pool.wait_until_idle()
 
     def close(self) -> None:
-        """Ends the threads, which must be idle."""
+        """Stops the sync threads. No sync may be running."""
         for timer, pool in self._pools.items():
             timer.oldest_native_sync_s = None
             pool.close()

@@ -43,7 +43,7 @@ _Result: TypeAlias = DescribeProducersResponse.PartitionResponse
 
 @dataclass(slots=True)
 class CopyProgress:
-    """When a follower next asks about the producers of one log."""
+    """Tracks when a follower must next compare one log's producers with its leader's."""
 
     end_offset: int | None = None
     """The log end offset at which the follower next asks the leader. None if no request is planned."""

@@ -41,19 +41,23 @@ class LostLeaders:
         self._lost[broker_id] = (since_s, since_s + WAIT_MAX_S if is_refused else until_s)
 
     def on_response(self, broker_id: int) -> None:
-        """Records that the broker answers."""
+        """Records that a fetch from the broker has succeeded, so that Metadata responses stop waiting for its
+        failover.
+        """
         if self._lost.pop(broker_id, None) is not None:
             self.on_metadata()
 
     def left_s(self, leaders: Iterable[int]) -> float:
-        """Returns how long a response that names these leaders has to wait; 0 or less if it need not."""
+        """Returns how many seconds a Metadata response that names these leaders must still wait for a failover. The
+        result is 0 or less if it need not wait.
+        """
         now_s = self._clock.monotonic()
         return max((self._lost[each][1] - now_s for each in leaders if each in self._lost), default=0.0)
 
     def on_metadata(self) -> None:
-        """Wakes the waiters, since the metadata may now name a new leader."""
+        """Wakes the waiting Metadata requests, since the metadata may now name a new leader."""
         self._notifier.notify()
 
     async def wait_for_change(self, timeout_s: float) -> None:
-        """Waits for a change or the timeout."""
+        """Waits until the metadata changes or a lost leader responds, or until the timeout."""
         await self._notifier.wait(timeout_s)

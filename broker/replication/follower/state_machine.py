@@ -52,16 +52,17 @@ from storage.log_config import LogConfig
 FIRST_BACKOFF_S: Final = 0.02
 NO_EPOCH: Final = -1
 NAMED_AT_ONCE: Final = 80
-"""The most partitions that one request adds to a session, so that the thousands of an election block neither broker for
-long. The next request follows immediately with more. New offsets of known partitions have no limit: producers wait for
-them, and the leader would send the same records again."""
+"""The most partitions that one fetch adds to a session, so that the thousands of partitions of a failover block neither
+broker for long. The next request follows immediately with more. New offsets of known partitions have no limit:
+producers wait for them, and the leader would send the same records again.
+"""
 CATCHING_UP_SHARE: Final = 0.25
 """The fraction of `NAMED_AT_ONCE` that is reserved for partitions that are catching up, so that in-sync partitions
 cannot starve them.
 """
 
 FetchKey = tuple[Uuid, int]
-"""Topic id and partition."""
+"""Identifies a fetched partition by topic id and partition index."""
 
 _FORGOTTEN_BY_LEADER: Final = frozenset({ErrorCode.FETCH_SESSION_ID_NOT_FOUND})
 
@@ -252,7 +253,7 @@ class Truncation(NamedTuple):
     offset: int
     is_whole: bool = False
     remote: RemotePrefix | None = None
-    """The part before `offset` that stays in remote storage."""
+    """The records before `offset` that exist only in remote storage, if the log restarts after them."""
 
 
 class FetchState:
@@ -387,8 +388,10 @@ class FetcherStateMachine:
         self._lagging: dict[FetchKey, None] = {}
         """The lagging partitions, which a replication quota may throttle."""
         self._reentering: set[FetchKey] = set()
-        """Partitions that may have missed a high watermark, during a comparison or before they were added again. They
-        leave the session for one request, because the leader repeats it only for a new partition."""
+        """The partitions that may have missed a high watermark update, during a comparison or before they were added
+        again. They leave the fetch session for one request, because the leader repeats the high watermark only for a
+        new partition.
+        """
         self.session = FollowerSession()
 
     def __len__(self) -> int:
@@ -511,7 +514,9 @@ class FetcherStateMachine:
         return True
 
     def start_moved(self, key: FetchKey) -> bool:
-        """Reports the log start offset in the next request. Returns False if the partition is not fetched here."""
+        """Schedules the partition's new log start offset for the next fetch. Returns False if it is not fetched
+        here.
+        """
         if key not in self._states:
             return False
         self._changed[key] = None
@@ -714,8 +719,9 @@ class FetcherStateMachine:
         return FetchAction.LEFT
 
     def appended(self, state: FetchState, high_watermark: int, now_s: float, *, is_cut_short: bool = False) -> None:
-        """Records that the fetched data is in the log. `is_cut_short` means that there were records but none was usable
-        yet."""
+        """Records that a partition's fetched data is in its log. `is_cut_short` means that the response had records,
+        but none was usable yet.
+        """
         if not self.is_current(state):
             return
         log = state.replica.log
@@ -776,7 +782,7 @@ class FetcherStateMachine:
             self._touch(state)
 
     def looked_up(self, state: FetchState, log_start_offset: int, log_end_offset: int, now_s: float) -> None:
-        """Chooses the next step, given the leader's log start and end offsets."""
+        """Decides how to recover from OFFSET_OUT_OF_RANGE, given the leader's log start and end offsets."""
         if not self.is_current(state) or state.phase is not FetchPhase.OUT_OF_RANGE:
             return
         self._needing_recovery.pop(state.key, None)

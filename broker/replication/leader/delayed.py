@@ -31,7 +31,7 @@ error, the delay stays under 50 ms.
 """
 
 OnOutcome = Callable[[ErrorCode], None]
-"""Called with the outcome for one partition."""
+"""A callback that receives one partition's result when its wait ends: NONE or an error code."""
 
 
 class OffsetWait:
@@ -66,7 +66,9 @@ class OffsetWait:
 
 
 class DelayedProduce(OffsetWait):
-    """An `OffsetWait` that completes `future`."""
+    """A request that waits for an offset in each of its partitions. `future` completes when all have a result, or on
+    timeout.
+    """
 
     __slots__ = ("_timer", "future")
 

@@ -1,4 +1,4 @@
-"""The first step of every incremental fetch, on the fast and the general path: it takes the reader's positions.
+"""Records the fetch positions of an incremental fetch. This is its first step on both the fast and the general path.
 
 The offsets of an in-sync follower are recorded, and partitions with nothing to read become idle (`session_state.py`).
 Nothing is refused here. Any other partition is left to `fetch_reader.py`, which finds its error.

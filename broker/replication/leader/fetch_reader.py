@@ -108,7 +108,7 @@ class FetchHost(Protocol):
 
 
 class DiskLookup(NamedTuple):
-    """A lookup that has to wait for the disk."""
+    """The arguments of a log read whose index lookup would block, and so must first run on an executor."""
 
     log: Log
     offset: int
@@ -133,7 +133,7 @@ class FetchResult:
 
     def __init__(self, remaining_bytes: int) -> None:
         self.remaining_bytes = remaining_bytes
-        """The remaining byte budget."""
+        """The number of bytes that may still be added to the fetch response."""
         self.backlog_bytes = remaining_bytes // 2
         """The part of the remaining byte budget that a follower's partitions outside the ISR may still use."""
         self.responses: PartitionResponses = []

@@ -87,7 +87,7 @@ class _Rejection:
         self.came(sequence)
 
     def came(self, sequence: int) -> None:
-        """Records another rejected batch, even one rejected only for the gap before it."""
+        """Records that the batch with this sequence was rejected too, even if only because of the gap before it."""
         if not _is_behind(sequence, self._latest):
             self._beginnings = self._beginnings + 1 if sequence == self._beginning else 1
             self._beginning = sequence

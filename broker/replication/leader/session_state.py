@@ -138,7 +138,7 @@ class FetchSession:
         self.created_s = now_s
         self.last_used_s = now_s
         self.epoch = 1
-        """The epoch of the next request."""
+        """The session epoch that the client's next request must have."""
 
     def update(self, request: FetchRequest, name_of: NameOf) -> bool:
         """Applies an incremental request. Returns False if it changes nothing."""

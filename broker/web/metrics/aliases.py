@@ -49,7 +49,7 @@ class _Bean(NamedTuple):
     type: str
     name: str
     part: str
-    """The suffix of the name: `_count` for a histogram."""
+    """The suffix of the metric's name: `_count` for a histogram's count, otherwise empty."""
 
     @property
     def is_sensor(self) -> bool:

@@ -28,7 +28,7 @@ LINES_PER_BLOCK: Final = 500
 ROWS_PER_BLOCK: Final = 250
 
 ALL_TOPICS: Final = ""
-"""The topic label of the series for all topics together."""
+"""The value of the `topic` label that stands for the total over all topics."""
 
 _HISTOGRAM_STEP: Final = 8
 """The step between the histogram buckets that are exposed. The exposed bounds grow by a factor of 4.3, starting at 10

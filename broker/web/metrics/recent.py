@@ -22,7 +22,7 @@ _BETWEEN_S: Final = 15.0
 
 
 class RecentRate:
-    """The growth of a counter per second."""
+    """Computes a counter's growth per second over about the last minute."""
 
     __slots__ = ("_seen",)
 
