@@ -29,18 +29,18 @@ GROUPS: Final = {
     "moving from ZooKeeper": ("migrate", "bridge"),
     "this program": ("completion", "version"),
 }
-"""The most used come first."""
+"""The command names under each heading of the help. The most used come first."""
 
 
 def grouped(commands: Commands) -> Iterator[tuple[str, dict[str, str]]]:
-    """Yields each group's title, and the purpose of each of its commands."""
+    """Yields the heading of each group of commands, with the one-line help of each command in the group."""
     purposes = {each.dest: each.help or "" for each in commands._choices_actions}
     for title, names in GROUPS.items():
         yield title, {name: purposes[name] for name in names}
 
 
 def groups_text(commands: Commands) -> str:
-    """Returns the list for the help. argparse itself can print subcommands only as one group."""
+    """Returns the grouped list of commands for `barnabas --help`. argparse can print subcommands only as one group."""
     column = max(len(name) for names in GROUPS.values() for name in names) + 4
     lines = []
     for title, purposes in grouped(commands):

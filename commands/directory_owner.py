@@ -22,19 +22,22 @@ from storage.remote.errors import StoreAccessError
 T = TypeVar("T")
 
 _PROGRAM: Final = (os.__file__, msgspec.__file__, __file__)
-"""The standard library, the dependencies and Barnabas, whose modules are imported when they are first needed."""
+"""Paths in the standard library, the dependencies and Barnabas. The owner must be able to read them, because modules
+are imported when they are first needed.
+"""
 
 
 class UnsafeLinkError(Exception):
-    """Root cannot become the owner of a directory, and the directory has a link."""
+    """Raised when root cannot switch to the owner of a directory, and the directory contains a symbolic link."""
 
 
 @contextmanager
 def act_as_owner(directories: Sequence[str]) -> Iterator[None]:
-    """Does nothing unless root works in another user's directories. A missing one belongs to the owner of its parent.
+    """Runs the block as the owner of `directories`, if this process is root and they belong to another user.
 
-    If the owner cannot reach them or the program, as for a rescued copy in root's home, the work runs as root. A link
-    then raises UnsafeLinkError.
+    A missing directory counts as belonging to the owner of its parent. If the owner cannot access the directories or
+    the program, as for a rescued copy in root's home, the block runs as root. A symbolic link in a directory then
+    raises UnsafeLinkError.
     """
     existing = [_find_existing(each) for each in directories] if os.geteuid() == 0 else []
     owner = next((each for each in map(os.stat, existing) if each.st_uid != 0), None)
@@ -53,9 +56,10 @@ def act_as_owner(directories: Sequence[str]) -> Iterator[None]:
 
 
 def run_as_owner(directories: Sequence[str], work: Callable[[], T]) -> T:
-    """Like `act_as_owner`, for repeatable work that also needs other files, such as a backup or its keys.
+    """Runs `work` as the owner of `directories`, and again as root if the owner is denied access to a file.
 
-    Only the work itself finds out which files those are. So root repeats it if the owner is denied one.
+    Unlike `act_as_owner`, this suits repeatable work that needs files elsewhere, such as a backup or its keys. Only the
+    work itself finds out which files it needs.
     """
     caller = os.geteuid()
     with act_as_owner(directories):
@@ -70,7 +74,10 @@ def run_as_owner(directories: Sequence[str], work: Callable[[], T]) -> T:
 
 
 def _can_read(path: Path) -> bool:
-    """It tries the access, because before glibc 2.33 and Linux 5.8, `os.access` answers for the real user, root."""
+    """Whether the effective user can open the path for reading.
+
+    `os.access` is not used, because before glibc 2.33 and Linux 5.8 it answers for the real user, root.
+    """
     try:
         os.close(os.open(path, os.O_RDONLY | os.O_NONBLOCK))
     except OSError:

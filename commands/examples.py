@@ -10,7 +10,7 @@ import re
 from typing import Final, NoReturn
 
 SHOWN_MAX: Final = 3
-"""The limit for a command with actions, since each action has its own examples."""
+"""The most examples shown in the help of a command that has actions. Each action's help has its own examples."""
 _EXAMPLES: Final = r"""
 topic create orders -p 3
 produce orders hello 'hello again'
@@ -203,7 +203,7 @@ def examples(command: str) -> list[str]:
 
 
 def examples_text(command: str, *, has_actions: bool = False) -> str:
-    """Returns the end of a help text."""
+    """Returns the section of examples that ends a command's help, or an empty string if there are none."""
     lines = examples(command)[: SHOWN_MAX if has_actions else None]
     title = "example" if len(lines) == 1 else "examples"
     return "\n".join([f"\n{title}:", *(f"  barnabas {line}" for line in lines), ""]) if lines else ""

@@ -1,4 +1,4 @@
-"""Offsets of groups in a file: as `barnabas group export` writes them, or as CSV of Kafka's tools."""
+"""Reads group offsets from a file: the JSON of `barnabas group export`, or the CSV of Kafka's tools."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from protocol.ids import TopicPartition
 
 class Entry(NamedTuple):
     group: str | None
-    """None if the line applies to any group."""
+    """The group that the offset belongs to, or None if the entry applies to any group."""
     partition: TopicPartition
     offset: int
     type: object = None
@@ -25,7 +25,7 @@ class Entry(NamedTuple):
 
 
 def read_offsets(file: str) -> list[Entry]:
-    """Returns the entries of a file. Raises ClientError."""
+    """Reads the group offsets in a JSON or CSV file. Raises ClientError if the file is unreadable or malformed."""
     from config.definition import ConfigError
     from config.text_file import decode_text
 

@@ -12,15 +12,15 @@ from config.definition import ConfigError
 from config.text_file import decode_text
 
 _QUOTES: Final = "\"'\u201c\u201d\u201e\u2018\u2019"
-"""Word processors and chat programs replace the plain ones."""
+"""Plain and typographic quotation marks. Word processors and chat programs replace the plain ones."""
 _QUOTED: Final = re.compile(rf"[{_QUOTES}](.*?)[{_QUOTES}](?:\s+[#;].*)?")
 _COMMENT: Final = re.compile(r"\s+[#;].*")
 _INVISIBLE: Final = re.compile("[\u200b-\u200f\u2060\ufeff\x1a]")
-"""They come with text from a web page, or from joining files."""
+"""Matches invisible characters that come with text copied from a web page, or from concatenating files."""
 
 
 def read_secret_text(file: str | Path) -> str:
-    """Raises ClientError."""
+    """Returns the text of a file that holds secrets. Raises ClientError if it is unreadable or not plain text."""
     try:
         text, _ = decode_text(Path(file).read_bytes(), "text file")
     except OSError as error:
@@ -40,7 +40,10 @@ def read_entries(file: str | Path) -> Iterator[tuple[int, str]]:
 
 
 def parse_value(text: str) -> str:
-    """Removes quotes and a comment. As in a shell, a `#` within a word or in quotes stays. Raises ValueError."""
+    """Returns a typed value without its surrounding quotes and trailing comment.
+
+    As in a shell, a `#` within a word or in quotes stays. Raises ValueError for unbalanced quotes.
+    """
     if quoted := _QUOTED.fullmatch(text.strip()):
         return quoted[1]
     value = _COMMENT.sub("", text).strip()
@@ -50,7 +53,7 @@ def parse_value(text: str) -> str:
 
 
 def read_urls(file: str | Path) -> list[str]:
-    """Returns the URL in each line, and at least one. Raises ClientError."""
+    """Reads a file with one URL per line. Raises ClientError if a URL is invalid, or if there is none."""
     from admin.watch.receivers import HttpReceiver  # slow to import
 
     if re.match("https?:/", str(file)):
@@ -68,7 +71,10 @@ def read_urls(file: str | Path) -> list[str]:
 
 
 def parse_password(text: str, source: str) -> str:
-    """Returns the first line. Any character can be part of a password, so doubtful ones only cause a warning."""
+    """Returns the first line of `text` as a password. `source` names the text's origin in messages.
+
+    Any character can be part of a password, so suspicious ones, such as quotes, only cause a warning.
+    """
     from commands.terminal.rows import warn
 
     password, *others = text.removeprefix("\ufeff").splitlines() or [""]
@@ -88,5 +94,5 @@ def parse_password(text: str, source: str) -> str:
 
 
 def read_password(file: str | Path) -> str:
-    """Raises ClientError."""
+    """Returns the password in the first line of a file. Raises ClientError if the file cannot be read as text."""
     return parse_password(read_secret_text(file), str(file))

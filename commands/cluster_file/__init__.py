@@ -1,5 +1,6 @@
-"""The cluster file of `barnabas apply` and `barnabas export` (docs/develop/apply.md).
+"""Implements the YAML cluster file of `barnabas apply` and `barnabas export` (docs/develop/apply.md).
 
-`document.py` reads YAML, and `declarations.py` gives it a meaning. `plan.py` compares that with a cluster, and
-`export.py` does the reverse. `for_node.py` applies the file for a node that starts.
+Start with `plan.py`, which compares the file with a cluster and applies the differences. `document.py` parses the YAML,
+and `declarations.py` validates what it declares. `export.py` writes the file for an existing cluster, and `for_node.py`
+applies the file when a node starts.
 """

@@ -25,11 +25,14 @@ from protocol.errors import ErrorCode
 from protocol.sasl.scram import MECHANISMS, MIN_ITERATIONS
 
 ACLS_PER_REQUEST: Final = 10_000
-"""A controller accepts no more."""
+"""The most ACLs that a controller accepts in one request."""
 _FIRST, _SECOND = sorted(MECHANISMS)
 HALF_CREATED: Final = {_FIRST: MIN_ITERATIONS + 1}
-"""Each mechanism takes a request. The unusual iteration count tells a user whose creation was interrupted from one who
-was given a single mechanism on purpose, and who must not get a second password."""
+"""The SCRAM iterations, by mechanism, of a user whose creation was interrupted after the first mechanism.
+
+Each mechanism takes its own request. The unusual iteration count distinguishes this user from one who was given a
+single mechanism on purpose, and who must not get a second password.
+"""
 
 
 def plan_users(client: Client, users: Mapping[str, User], plan: Plan, *, updates_passwords: bool) -> None:
@@ -90,7 +93,7 @@ def plan_quotas(client: Client, wanted: Sequence[Quotas], plan: Plan) -> None:
 
 
 def existing_acls(client: Client) -> dict[Pattern, list[Entry]] | None:
-    """Returns None if the cluster has no authorizer."""
+    """Returns all ACLs of the cluster, or None if it has no authorizer."""
     try:
         return describe_acls(client, EVERYTHING)
     except RefusedError as error:
@@ -128,7 +131,10 @@ def plan_acls(client: Client, wanted: Sequence[Acls], users: Collection[str], pl
 
 
 def acl_batches(acls: Sequence[tuple[Pattern, Entry]]) -> Iterator[dict[Pattern, list[Entry]]]:
-    """No allow is stored before its deny. ACLs of the cluster can lock this client out, so they come last."""
+    """Splits ACLs into batches of one request each, in an order that is safe to interrupt.
+
+    Deny entries come before allow entries. ACLs on the cluster resource can lock this client out, so they come last.
+    """
     ordered = sorted(acls, key=lambda acl: (acl[0].type is ResourceType.CLUSTER, acl[1].permission is Permission.ALLOW))
     for end in reversed(range(len(ordered), 0, -ACLS_PER_REQUEST)):
         batch: dict[Pattern, list[Entry]] = {}

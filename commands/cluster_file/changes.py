@@ -18,11 +18,11 @@ class Change(NamedTuple):
     kind: str
     name: str
     action: str
-    """`create`, or the name of what changes."""
+    """The word `create`, or the name of the setting or property that changes."""
     old: str | None = None
     new: str | None = None
     risk: str | None = None
-    """Why it needs a confirmation."""
+    """The reason why the change needs confirmation, or None if it is harmless."""
 
     def __str__(self) -> str:
         values = f"{f' from {self.old}' if self.old else ''}{f' to {self.new}' if self.new is not None else ''}"
@@ -35,37 +35,45 @@ class Plan:
     withholds: bool = False
     """Whether changes that need a confirmation are left out."""
     existed: frozenset[str] = frozenset()
-    """The digests of the entries that the cluster has had before (`history.py`)."""
+    """The digests of the file's users, ACLs and schemas that have existed in the cluster before (`history.py`)."""
     missing: set[str] = field(default_factory=set)
-    """The digests of those that it lacks now."""
+    """The digests of the file's users, ACLs and schemas that the cluster lacks now."""
     changes: list[Change] = field(default_factory=list)
     withheld: list[Change] = field(default_factory=list)
     steps: list[Callable[[], object]] = field(default_factory=list)
-    """In an order that is safe to interrupt."""
+    """The functions that make the changes, in an order that is safe to interrupt."""
     warnings: list[str] = field(default_factory=list)
     skipped: list[str] = field(default_factory=list)
-    """What the file declares, but this cluster has no use for. So one file serves a laptop and production."""
+    """Messages about declarations that do not apply to this cluster, such as ACLs without an authorizer. Skipping them
+    lets one file serve both a laptop and production.
+    """
     undeclared: list[str] = field(default_factory=list)
-    """What the cluster has beyond the file, about things that the file names."""
+    """Messages about what the cluster has in addition to the file, such as further ACLs of a declared user."""
     problems: list[str] = field(default_factory=list)
-    """What cannot be done. No step may run if there are any."""
+    """Messages about declarations that cannot be applied. No step may run if there are any."""
     lacks_brokers: bool = False
     """Whether more brokers would solve a problem."""
 
     def add(self, change: Change) -> bool:
-        """Returns whether the change is to be made."""
+        """Records a change in the plan. Returns False if the change is withheld because it needs confirmation."""
         is_withheld = self.withholds and change.risk is not None
         (self.withheld if is_withheld else self.changes).append(change)
         return not is_withheld
 
     def add_missing(self, digest: str, change: Change) -> bool:
-        """Like `add`, for a change that creates a user, an ACL or a schema."""
+        """Records the creation of a user, an ACL or a schema. Returns False if the change is withheld.
+
+        If the entry has existed before, creating it undoes a deletion, and so needs confirmation.
+        """
         self.missing.add(digest)
         return self.add(change._replace(risk=UNDOES_DELETION) if digest in self.existed else change)
 
     @contextmanager
     def checking(self, place: str, subject: str) -> Iterator[None]:
-        """Records a refusal as a problem, so that one run reports them all."""
+        """Records a ClientError from the block in `problems`, so that one run reports all of them.
+
+        Temporary errors and failed logins are raised instead.
+        """
         try:
             yield
         except ClientError as error:

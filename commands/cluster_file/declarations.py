@@ -34,7 +34,7 @@ from schemas.levels import Level
 
 SECTIONS: Final = ("cluster", "topics", "groups", "users", "acls", "quotas")
 SCHEMA_KEYS: Final = {"key-schema": "-key", "value-schema": "-value"}
-"""With the suffix of the subject."""
+"""The keys that declare a topic's schemas, each with the suffix of its subject name."""
 TOPIC_KEYS: Final = ("partitions", "replicas", "config", *SCHEMA_KEYS)
 DEFINITION_KEYS: Final = ("file", "text", "type", "compatibility", "references", "version")
 USER_KEYS: Final = ("password-env", "password-file", "mechanisms")
@@ -48,7 +48,7 @@ STATE_KEYS: Final = frozenset(
 )
 """Settings in which a restore, a repair, a migration or a reassignment keeps its state."""
 TEXT_BYTES_MAX: Final = 32767
-"""The longest string of Kafka's protocol."""
+"""The maximum length of a string in Kafka's protocol, in bytes."""
 
 
 class Settings(NamedTuple):
@@ -70,7 +70,10 @@ class Subject(NamedTuple):
     level: Level | None
     references: dict[str, Subject]
     rank: float
-    """Orders the schemas of one subject: a reference's `version`, or 0 without one. A topic's own schema is last."""
+    """The schema's position in the order in which its subject's schemas are registered.
+
+    A reference has its `version`, or 0 without one. A topic's own schema has infinity, and so comes last.
+    """
     file: str | None = None
 
     @property
@@ -83,10 +86,12 @@ class User(NamedTuple):
     variable: str | None
     file: Path | None
     mechanisms: list[str]
-    """Empty if the file does not name any."""
+    """The user's SCRAM mechanisms. Empty if the file does not name any."""
 
     def read_password(self) -> str:
-        """Raises ClientError."""
+        """Reads the user's password from its file or environment variable. Raises ClientError if it is empty or
+        invalid.
+        """
         if self.file is not None:
             password, source = read_password(str(self.file)), f"the first line of {self.file} is empty"
         else:
@@ -123,7 +128,7 @@ class Declarations:
     warnings: list[str] = field(default_factory=list)
 
     def all_subjects(self) -> Iterator[Subject]:
-        """Includes the references."""
+        """Yields the topics' schemas, and all schemas that they refer to, directly or indirectly."""
         left = list(self.subjects)
         while left:
             yield (subject := left.pop())
@@ -131,7 +136,7 @@ class Declarations:
 
 
 def read_declarations(file: str) -> Declarations:
-    """Paths in the file are relative to its folder. Raises FileError."""
+    """Reads and validates a cluster file. Paths in the file are relative to its folder. Raises FileError."""
     document, folder, found = read_document(file), Path(file).parent, Declarations()
     # As in Compose, keys that begin with x- are a place for anchors.
     used = {key: value for key, value in document.entries("the file").items() if not key.startswith("x-")}
@@ -188,7 +193,10 @@ def _config(kind: str, keys: Mapping[str, Value]) -> dict[str, str]:
 
 
 def parse_setting(kind: str, name: str, value: Value) -> str:
-    """Checks the key and the type. Ranges differ between releases, so the cluster checks those."""
+    """Returns the text of a setting, after checking its name and the type of its value.
+
+    Valid ranges differ between releases, so the cluster checks those.
+    """
     table = key_table(kind)
     key = table.get(without_listener(name))
     if key is None:
@@ -291,7 +299,7 @@ def parse_quotas(owner: str, value: Value) -> Quotas:
 
 @contextmanager
 def _at(value: Value) -> Iterator[None]:
-    """Adds the place to the errors of other parsers. ValueError is that of `shlex`."""
+    """Turns parse errors in the block into a FileError with the file and line of `value`. `shlex` raises ValueError."""
     try:
         yield
     except FileError:

@@ -24,7 +24,7 @@ from config.text_file import decode_text
 BYTES_MAX: Final = 32 << 20
 DEPTH_MAX: Final = 64
 VALUES_MAX: Final = 2_000_000
-"""An alias counts with all the values that it stands for."""
+"""The most values that a file may contain. A YAML alias counts as all the values that it expands to."""
 STANDARD_INPUT: Final = "-"
 _NULLS: Final = ("", "~", "null", "Null", "NULL")
 _VARIABLE: Final = re.compile(r"\$\{[A-Za-z_]\w*[^}]*\}")
@@ -33,15 +33,15 @@ COMMA_HINT: Final = "inside {...} a comma ends the value, so put quotes around a
 
 
 class FileError(ClientError):
-    """The file cannot be used. The message begins with the place."""
+    """Raised for a cluster file that is unreadable or invalid. The message begins with the file and, if known, line."""
 
 
 class Value(NamedTuple):
     content: str | list[Value] | dict[str, Value]
     place: str
-    """FILE:LINE. For an entry of a mapping, it is the line of the key."""
+    """The value's location, as FILE:LINE. For an entry of a mapping, this is the line of the key."""
     is_plain: bool = False
-    """Whether it is text without quotes."""
+    """Whether the value is a YAML scalar without quotes."""
     size: int = 1
     hint: str = ""
     """The likely cause of any error in this value, or in its key."""
@@ -66,7 +66,7 @@ class Value(NamedTuple):
         return self.content if isinstance(self.content, list) else []
 
     def entries(self, what: str, known: Collection[str] | None = None) -> dict[str, Value]:
-        """Returns a mapping whose keys are all `known`, if that is given."""
+        """Returns the entries of this mapping. Raises FileError for another kind of value, or a key outside `known`."""
         if not (self.is_null or isinstance(self.content, dict)):
             raise self.error(f"{what} must be a mapping, with entries of the form `KEY: VALUE`")
         entries = self.content if isinstance(self.content, dict) else {}
@@ -80,7 +80,7 @@ class Value(NamedTuple):
 
 
 def read_document(file: str) -> Value:
-    """Raises FileError."""
+    """Reads and parses a YAML file, or standard input for `-`. Raises FileError if it is unreadable or invalid."""
     try:
         with sys.stdin.buffer if file == STANDARD_INPUT else Path(file).open("rb") as source:
             data = source.read(BYTES_MAX + 1)
@@ -96,7 +96,7 @@ def read_document(file: str) -> Value:
 
 
 def parse_document(text: str, file: str, *, is_ascii_only: bool = False) -> Value:
-    """Raises FileError."""
+    """Parses YAML text. `file` is the name shown in error messages. Raises FileError if the text is invalid."""
     try:
         return _Composer(text, file, is_ascii_only).document()
     except yaml.MarkedYAMLError as error:
@@ -112,7 +112,9 @@ def parse_document(text: str, file: str, *, is_ascii_only: bool = False) -> Valu
 
 
 def find_variables(value: Value) -> Iterator[str]:
-    """Yields a warning for each place that seems to expect a variable's value. A schema may have any text."""
+    """Yields a warning for each value that contains `${NAME}`, since variables are not expanded. Schema texts are
+    exempt.
+    """
     if value.hint == NOT_EXPANDED:
         yield f"{value.place}: {NOT_EXPANDED}, so this is used as it is written"
     if isinstance(value.content, dict):

@@ -64,7 +64,7 @@ class Exporter:
         self._references: list[tuple[str, int, dict[str, object]]] = []
 
     def export(self) -> str:
-        """Raises ClientError."""
+        """Returns the YAML text of a cluster file that describes the cluster. Raises ClientError if a request fails."""
         client = self._client
         cluster = self._config("cluster", "the cluster", describe_configs(client, [CLUSTER])[CLUSTER])
         if cluster.get("min.insync.replicas") == 1 and not self._has_higher_static_minimum():
@@ -154,7 +154,7 @@ class Exporter:
             self._warn(warning)
 
     def _read_schemas(self, keys: Collection[tuple[str, int | str]]) -> None:
-        """Reads the versions side by side, and then those that they refer to."""
+        """Fetches the (subject, version) pairs in `keys` concurrently, and then the schemas that they refer to."""
         for _ in range(DEPTH_MAX + 1):
             if self._registry is None or not keys:
                 return
@@ -189,7 +189,10 @@ class Exporter:
         )
 
     def _number_references(self) -> None:
-        """Only a subject with several versions in the file needs an order. A reference may say -1 for the latest."""
+        """Adds `version` to the references whose subject has several versions in the file, to fix their order.
+
+        A reference to version -1 means the latest.
+        """
         for subject, version, content in self._references:
             if len(versions := self._versions[subject]) > 1:
                 content["version"] = version if version > 0 else max(versions)

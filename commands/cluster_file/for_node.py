@@ -70,7 +70,10 @@ def _attempt(request: ApplyRequest, connected: socket.socket) -> ApplyReport:
 
 
 def _possible_keys(file: str) -> list[str]:
-    """Returns the words that begin a line or precede a colon. A topic that only an ACL names is not declared."""
+    """Guesses the topic names in an invalid cluster file: all words that begin a line or precede a colon.
+
+    Other words are left out, because a topic that only an ACL names is not declared.
+    """
     try:
         with open(file, encoding="utf-8", errors="replace") as source:
             text = re.sub(r"(?m)(^|\s)#.*|[\"']", "", source.read(BYTES_MAX))
@@ -181,7 +184,7 @@ def _registry(request: ApplyRequest) -> Registry:
 
 
 class NodeGoneError(Exception):
-    """The node has closed the connection. There is no other."""
+    """Raised when the node has closed its connection to this process, which cannot open another one."""
 
 
 class _NodeClient(Client):

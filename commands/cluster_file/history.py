@@ -16,7 +16,9 @@ from typing import Final
 from commands.cluster_file.declarations import Acls, Declarations, Subject, User
 
 DIGESTS_MAX: Final = 3500
-"""A setting has room for this many. Further entries are remembered together, until any entry changes."""
+"""The most digests that fit into one setting. Further entries share one digest, which is valid until any entry
+changes.
+"""
 
 
 class History:
@@ -31,7 +33,10 @@ class History:
         self.existed = frozenset(self._declared) if self._of_all in recorded else recorded
 
     def record(self, missing: Set[str]) -> str:
-        """Returns the new value of this broker's setting. `missing` are the entries that the cluster lacks now."""
+        """Returns the digests that this broker should store now, as the value of its history setting.
+
+        `missing` holds the digests of the declared entries that the cluster currently lacks.
+        """
         never_existed = missing - self.existed
         digests = [each for each in dict.fromkeys(self._declared) if each not in never_existed]
         rest = [self._of_all] if len(digests) > DIGESTS_MAX and not never_existed else []
@@ -39,7 +44,10 @@ class History:
 
 
 def user_digest(name: str, user: User) -> str:
-    """The password's source does not count, because it can move while a leaked password stays the same."""
+    """Returns the digest that identifies a declared user in the history.
+
+    The password's file or variable is left out, because it can move while a leaked password stays the same.
+    """
     return _digest("user", name, user.mechanisms)
 
 

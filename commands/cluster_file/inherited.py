@@ -14,14 +14,14 @@ from config.keys import TOPIC_KEYS
 
 class InheritedSettings:
     def __init__(self, configs: Mapping[int, Mapping[Resource, list[Entry]]]) -> None:
-        """`configs` has the topics' settings as each running broker reports them."""
+        """Takes the topics' settings as each running broker reports them, by broker id."""
         self._configs = configs
         self._left_out: set[str] = set()
         self._differing: set[str] = set()
         self._stopped: set[int] = set()
 
     def retention_of(self, topic: Topic) -> dict[str, str]:
-        """Returns those that decide how long it keeps records, unless they have Kafka's default."""
+        """Returns the retention settings that the topic inherits from the brokers' files, except Kafka's defaults."""
         replicas = {broker for each in topic.partitions for broker in each.replicas}
         self._stopped |= replicas - self._configs.keys()
         values: dict[str, set[str]] = {}

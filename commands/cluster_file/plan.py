@@ -24,22 +24,22 @@ from common.listing import some_of
 from config.dead_letters import TOPIC_NAME
 
 VISIBLE_S: Final = 15.0
-"""The time for the changes to reach the broker that this client asks."""
+"""How long to wait for applied changes to become visible on the broker that this client asks."""
 PAUSE_S: Final = 0.02
 
 
 class Applier(NamedTuple):
     client: Client
     registry: Registry | None
-    """Only a file with schemas needs one."""
+    """The schema registry client. Only a file with schemas needs one."""
     wanted: Declarations
     withholds: bool = False
     running_brokers: Sequence[int] | None = None
-    """For a client that cannot list them."""
+    """The ids of the running brokers, for a client that cannot list them itself."""
     existed: frozenset[str] = frozenset()
 
     def plan(self, *, updates_passwords: bool = False) -> Plan:
-        """Changes nothing. Raises ClientError."""
+        """Compares the file with the cluster, and returns the changes without making them. Raises ClientError."""
         plan = Plan(self.withholds, self.existed, warnings=list(self.wanted.warnings))
         TopicPlanner(self.client, self.wanted, plan, running_brokers=self.running_brokers).plan()
         # A registry creates its topic at its first request, with no more replicas than there are brokers.
@@ -63,7 +63,9 @@ class Applier(NamedTuple):
             yield from (f"{groups[group].place}: group {group}: {each}" for each in warnings)
 
     def apply(self, plan: Plan) -> None:
-        """Returns once the cluster shows the changes. Raises ClientError at the first step that fails."""
+        """Runs the plan's steps, and waits until the cluster shows the changes. Raises ClientError at the first
+        failure.
+        """
         assert not plan.problems
         for step in plan.steps:
             step()

@@ -25,7 +25,7 @@ from schemas import InvalidSchemaError, Schema, levels, parse
 class _Planned(NamedTuple):
     schema: Schema
     version: int | None
-    """None if it is not registered yet."""
+    """The schema's version in its subject, or None if it is not registered yet."""
 
 
 class SubjectPlanner:
@@ -41,7 +41,7 @@ class SubjectPlanner:
         """The schemas that the plan adds to each subject."""
         self._referenced: set[Hashable] = set()
         self._first_levels: dict[str, str] = {}
-        """The levels that are set before any schema is registered."""
+        """The compatibility levels to set before any schema is registered, by subject."""
         # One plan asks each of these once.
         self._find = cache(registry.look_up)
         self._versions_of = cache(partial(live_versions, registry))
@@ -67,7 +67,10 @@ class SubjectPlanner:
                 self._check_stays_latest(latest)
 
     def _prefetch(self, subject: Subject) -> bool:
-        """Returns False after a refusal, which the planning meets again and reports in its place."""
+        """Caches the registry's responses about a subject. Returns False if the registry rejects a request.
+
+        Planning later meets the same error, and reports it with its place in the file.
+        """
         try:
             self._fill_caches(subject)
         except ClientError as error:
@@ -77,7 +80,9 @@ class SubjectPlanner:
         return True
 
     def _fill_caches(self, subject: Subject) -> int | None:
-        """Asks all that `_resolve` will ask, and returns the schema's version."""
+        """Makes and caches the registry requests that `_resolve` will need. Returns the schema's version, if
+        registered.
+        """
         name = subject.name
         is_new_level = subject.level is not None and self._level_of(name) != subject.level
         references = {key: self._fill_caches(each) for key, each in subject.references.items()}
@@ -124,7 +129,10 @@ class SubjectPlanner:
             )
 
     def _look_up(self, subject: Subject) -> int | None:
-        """Asks again for what the plan found missing, because another run may have registered it since."""
+        """Returns the registered version of a schema, or None.
+
+        A schema that the plan found missing is looked up again, because another run may have registered it since.
+        """
         if (version := self._planned[_identity(subject)].version) is not None:
             return version
         definition = _with_references(subject, {name: self._look_up(each) for name, each in subject.references.items()})
@@ -132,7 +140,7 @@ class SubjectPlanner:
         return None if found is None else found.version
 
     def _resolve(self, subject: Subject) -> _Planned:
-        """Plans the subject after those that it refers to, and after its older versions."""
+        """Plans the registration of a schema, after its references and the older versions of its subject."""
         is_new_level = self._change_level(subject)
         key = _identity(subject)
         if key not in self._started:
@@ -200,7 +208,7 @@ class SubjectPlanner:
         return check_locally(registry, name, schema, earlier, self._levels.get(name))
 
     def _register(self, subject: Subject) -> None:
-        """Each is a step of its own, so that the new ids follow the order of the file."""
+        """Registers one schema. Each registration is a separate step, so that new ids follow the order of the file."""
         versions = {name: self._planned[_identity(each)].version for name, each in subject.references.items()}
         definition, key = _with_references(subject, versions), _identity(subject)
         assert definition is not None
@@ -211,13 +219,13 @@ class SubjectPlanner:
 
 
 def _identity(subject: Subject) -> Hashable:
-    """The same text with other references is another version."""
+    """Returns a key that identifies a schema version: its subject, its definition and its references."""
     references = frozenset((name, _identity(each)) for name, each in subject.references.items())
     return subject.name, subject.definition, references
 
 
 def _with_references(subject: Subject, versions: dict[str, int | None]) -> Definition | None:
-    """Returns None if a schema that it refers to has no version yet."""
+    """Returns the schema's definition with its references set to `versions`, or None if a version is still unknown."""
     known = [Reference(name, subject.references[name].name, version) for name, version in versions.items() if version]
     if len(known) < len(versions):
         return None

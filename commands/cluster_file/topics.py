@@ -30,16 +30,18 @@ CLUSTER: Final = Resource(BROKER, "")
 POLICY: Final = "cleanup.policy"
 DELETES: Final = "deletes records"
 MAY_DELETE: Final = "may delete records"
-"""A broker that has the topic is stopped or cannot be asked, so its defaults are unknown."""
+"""The risk shown for a change whose effect is unknown, because a broker that has the topic cannot be asked for its
+defaults.
+"""
 _LIMITS: Final = {
     "retention.ms": "delete",
     "retention.bytes": "delete",
     "delete.retention.ms": "compact",
     "min.compaction.lag.ms": "compact",
 }
-"""Settings that delete records if they are lowered, under this cleanup policy."""
+"""The topic settings that delete records when lowered, each with the cleanup policy under which it does so."""
 _SWITCHES: Final = {"remote.storage.enable": "false", "unclean.leader.election.enable": "true"}
-"""Settings that delete records if they are changed to this value."""
+"""The topic settings that can delete records when switched, each with the dangerous value."""
 RETENTION_KEYS: Final = (POLICY, *_LIMITS)
 _RISKY_KEYS: Final = (*RETENTION_KEYS, *_SWITCHES)
 _TOPIC_KEY_OF: Final = {each.name: key for key in _RISKY_KEYS for each in TOPIC_SYNONYMS.get(key, ())[:1]}
@@ -58,7 +60,9 @@ class BrokerUnavailableError(ClientError):
 
 
 def deletes_records(key: str, new: str, config: Config, new_policy: str) -> bool:
-    """Whether a topic with `config` can lose records through a setting. An unknown old value counts as a risk."""
+    """Whether setting `key` to `new` can delete records of a topic with `config`. An unknown old value counts as a
+    risk.
+    """
     if key not in _RISKY_KEYS:
         return False
     old, policy = (config[each].value if each in config else None for each in (key, POLICY))
@@ -91,7 +95,9 @@ def retention_part(client: Client, wanted: Declarations) -> Declarations:
 
 
 def _configs_that_keep_most(config: Config) -> Iterator[Config]:
-    """Yields what a broker that cannot be asked may have in place of the values that are each broker's own."""
+    """Yields the topic configs that an unreachable broker could have, assuming defaults that retain the most
+    records.
+    """
     own = {key for key, entry in config.items() if SOURCES.get(entry.config_source) not in ("topic", "cluster")}
     for policy in ("", "compact,delete"):
         values = {POLICY: policy, **dict.fromkeys(_LIMITS, "-1"), "unclean.leader.election.enable": "false"}
@@ -103,7 +109,9 @@ def _words(text: str) -> set[str]:
 
 
 def replica_counts(client: Client, topics: Iterable[Topic]) -> dict[str, set[int]]:
-    """A partition that is being moved counts with the replicas that it will have."""
+    """Returns the distinct replica counts of each topic's partitions. A moving partition counts with its target
+    replicas.
+    """
     leaving = {key: len(each.removing) for key, each in reassignments_if_available(client).items()}
     return {
         topic.name: {
@@ -114,7 +122,10 @@ def replica_counts(client: Client, topics: Iterable[Topic]) -> dict[str, set[int
 
 
 class TopicPlanner:
-    """Its round trips grow neither with the number of topics nor with the number of changes."""
+    """Plans the changes to topics, and to the settings of topics, groups and the cluster.
+
+    The number of sequential round trips grows neither with the number of topics nor with the number of changes.
+    """
 
     def __init__(
         self, client: Client, wanted: Declarations, plan: Plan, *, running_brokers: Sequence[int] | None
@@ -171,7 +182,10 @@ class TopicPlanner:
 
     @cached_property
     def _configs_of_brokers(self) -> dict[int, dict[str, Config]]:
-        """Each broker has its own defaults, so a topic can keep its records longer on one than on another."""
+        """The topics' settings as each reachable broker reports them.
+
+        Each broker has its own defaults, so a topic can keep its records longer on one broker than on another.
+        """
         brokers = self._running_brokers or self._client.retry(self._client.view).nodes
         if len(brokers) == 1:
             return dict.fromkeys(brokers, self._configs)
@@ -238,7 +252,10 @@ class TopicPlanner:
         values: Mapping[str, str],
         given: Mapping[str, str] | None = None,
     ) -> Steps:
-        """Validates the values, together with the `given` ones that will apply by then, and returns their step."""
+        """Has the cluster validate new settings, and returns the step that sets them.
+
+        `given` holds other values that will be in effect when the step runs. They are only validated.
+        """
         if not values:
             return []
         with self._plan.checking(place, f"{kind} {resource.name}".rstrip()), config_error_hints(kind, values):
@@ -266,8 +283,11 @@ class TopicPlanner:
         return True
 
     def _create_topics(self, names: Sequence[str], defaults: Mapping[str, str]) -> Steps:
-        """Returns the step that follows the new `defaults`. Topics that are only valid without them are created first,
-        as they were in a cluster whose defaults changed later."""
+        """Plans the creation of topics, and returns the step to run after the new cluster `defaults` are set.
+
+        Topics that are invalid with the new defaults are created before them, as in a cluster whose defaults changed
+        later.
+        """
         new = []
         for name in names:
             _, partitions, replicas, config = self._wanted.topics[name]
@@ -329,7 +349,7 @@ class TopicPlanner:
 
 
 def _is_same_value(kind: str, name: str, old: str, new: str) -> bool:
-    """A cluster returns 0.10 as 0.1."""
+    """Whether two texts mean the same value of a setting. For example, a cluster returns 0.10 as 0.1."""
     key = key_table(kind)[without_listener(name)]
     try:
         return old == new or parse_type(key, old) == parse_type(key, new)

@@ -17,7 +17,7 @@ Actions: TypeAlias = "argparse._SubParsersAction[argparse.ArgumentParser]"
 Run: TypeAlias = "Callable[[argparse.Namespace], int]"
 
 CONTACT_TIMEOUT_S: Final = 10.0
-"""Long enough for a node that is just starting, and short enough for a mistyped address."""
+"""How long to try to reach the cluster: long enough for a starting node, short enough for a mistyped address."""
 
 
 def add_actions(parser: argparse.ArgumentParser) -> Actions:
@@ -89,7 +89,7 @@ def _completer(kind: str) -> Callable[..., list[str]]:
 
 
 def add_common(parser: argparse.ArgumentParser, *, is_again: bool = False) -> None:
-    """Adds the options of every command that prints rows.
+    """Adds the connection and output options that every command that prints rows has.
 
     `is_again` means that the parent parser has them too, so they may come before or after the action.
     """
@@ -156,7 +156,7 @@ def add_yes(parser: argparse.ArgumentParser) -> None:
 
 
 def target_of(options: argparse.Namespace) -> Target:
-    """Returns where the command connects, and sets `options.command_config` to the file that applies.
+    """Returns the cluster to connect to, and sets `options.command_config` to the properties file that applies.
 
     It decides only once, so that `profile use` in another terminal cannot redirect a running command.
     """

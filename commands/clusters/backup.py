@@ -105,7 +105,10 @@ def add(parser: argparse.ArgumentParser) -> None:
 def _opened(
     options: argparse.Namespace, config: NodeConfig | None = None
 ) -> Iterator[tuple[ObjectStore, Chain, PointHeader]]:
-    """Yields the backup with its newest point, and turns its errors into those of commands."""
+    """Opens the backup at `options.url`, and yields its store, its chain and the header of its newest point.
+
+    Errors of the backup become ClientError.
+    """
     from restore.errors import RestoreError
     from restore.store_access import open_retrying_backup
     from storage.backup.chain import Chain

@@ -141,8 +141,11 @@ _TYPES: Final = {
 
 
 def _resolve_resources(client: Client, kind: str, name: str) -> list[Resource]:
-    """Returns the resources that a name or pattern matches. Groups and subscriptions can have settings before they
-    exist."""
+    """Returns the config resources that a name or pattern matches.
+
+    A group or metrics subscription is accepted by name even if it does not exist, since it can have settings before
+    that.
+    """
     if kind == "cluster" or (kind in ("group", "client-metrics") and not is_pattern(name)):
         return [Resource(_TYPES[kind], name)]
     return [Resource(_TYPES[kind], each) for each in match_names([name], names_in(client, kind), kind)]

@@ -30,7 +30,10 @@ from common.exits import FAILED, OK
 
 
 def watch(options: argparse.Namespace, new_collector: Callable[[], SnapshotCollector]) -> NoReturn:
-    """`new_collector` reads the client's files for each check, so that renewed credentials need no restart."""
+    """Checks the cluster at an interval forever, and sends notifications about its problems.
+
+    `new_collector` reads the client's files for each check, so that renewed credentials need no restart.
+    """
     outboxes = [(Outbox(name, _warn), send) for name, send in _read_senders(options).items()]
     pings = [(Outbox(name, _warn), each.ping) for name, each in _read_urls(options, "ping").items()]
     new_collector()  # Unusable options end the command now. Later they are a problem like any other.
@@ -58,7 +61,7 @@ def watch(options: argparse.Namespace, new_collector: Callable[[], SnapshotColle
 
 
 def try_receivers(options: argparse.Namespace) -> int:
-    """Makes one attempt for each receiver, and returns the exit code."""
+    """Sends one test notification or ping to each receiver, and returns the exit code."""
     notification = _add_origin(Notification(Event.TEST), bootstrap_of(options))
     deliveries: dict[str, Delivery] = {
         name: partial(send, notification) for name, send in _read_senders(options).items()
@@ -101,13 +104,16 @@ def _read_senders(options: argparse.Namespace) -> dict[str, Callable[[Notificati
 
 
 def _add_variable(receivers: list[str], option: str) -> list[str]:
-    """An option adds a receiver. It must not silence the one that `init` has written into the variable."""
+    """Returns the receivers from the command line, plus the one in the variable BARNABAS_WATCH_<OPTION>.
+
+    An option must not silence the receiver that `init` has written into the variable.
+    """
     value = os.environ.get(f"BARNABAS_WATCH_{option.upper()}", "").strip()
     return [*receivers, value] if value and value not in receivers else receivers
 
 
 def _read_urls(options: argparse.Namespace, option: str) -> dict[str, HttpReceiver]:
-    """Returns the receivers by their names for the log."""
+    """Returns the HTTP receivers of `--webhook` or `--ping`, keyed by names for the log, such as `--webhook 1`."""
     urls = list(getattr(options, option))
     for file in getattr(options, f"{option}_file"):
         try:

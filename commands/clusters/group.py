@@ -130,7 +130,7 @@ def _run_list(options: argparse.Namespace) -> int:
 
 
 def _lag_text(row: Row) -> str:
-    """Returns the total lag for a table, marked if it is incomplete."""
+    """Returns a group's total lag as table text, which says so if the lag of some partitions is unknown."""
     if row["lag_is_whole"]:
         return str(row["lag"])
     partitions = row["partitions"]
@@ -159,7 +159,7 @@ _TABLES: Mapping[object, tuple[Sequence[Column], Sequence[Column], Sequence[Colu
         _PARTITIONS,
     ),
 }
-"""The columns of facts, members and partitions, by the `type` of a row. Rows of consumer groups have none."""
+"""The table columns for a group's summary, members and partitions, by group type. None stands for consumer groups."""
 
 
 def _run_describe(options: argparse.Namespace) -> int:
@@ -368,8 +368,11 @@ _CHANGE_COLUMNS = (
 def _change_offsets(
     client: Client, new_types: Mapping[str, str], plan: Callable[[str, Offsets], Offsets], options: argparse.Namespace
 ) -> int:
-    """Shows the offsets that `plan` derives from each group's current ones, asks for confirmation, and sets them.
-    --dry-run stops before asking. `new_types` maps each group to the type that it gets if it does not exist yet."""
+    """Shows the planned offsets of groups, asks for confirmation, and sets them. --dry-run stops before asking.
+
+    `plan` derives a group's new offsets from its current ones. `new_types` maps each group to the type that it gets if
+    it does not exist yet.
+    """
     from client.any_group import set_positions
 
     existing = client.map_by_key(lambda group: require_empty_group(client, group), new_types)

@@ -11,7 +11,9 @@ from protocol.extensions.group_lag import Age, GroupLag
 
 
 def progress_fields(group: GroupLag | None, partition: str | None = None) -> Row:
-    """Returns the fields of a group, or of one of its partitions. All are None if its coordinator reports nothing."""
+    """Returns the output fields for the time lag of a group or one of its partitions. All are None if the lag is
+    unknown.
+    """
     lag = None if group is None else group.total if partition is None else group.partitions.get(partition)
     row: dict[str, object] = {"progress": None if lag is None else lag.progress.value}
     for name in ("waited", "moved"):

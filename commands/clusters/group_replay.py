@@ -1,8 +1,8 @@
 """`barnabas group replay`: sends the dead letters of a share group back to their source topics.
 
-Letters name their topic, not its id. If a source topic was deleted and created again, the copy reveals that the offset
-has another record now. Without a copy, that is noticed only if the record is over an hour newer than the letter. An
-interrupted run sends up to 200 letters twice.
+A dead letter names its source topic, but not the topic id. If the topic was deleted and created again, the letter's
+copy of the record reveals that the offset now holds another record. Without a copy, this is noticed only if the record
+is over an hour newer than the letter. An interrupted run sends up to 200 letters twice.
 """
 
 from __future__ import annotations

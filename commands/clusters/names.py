@@ -16,12 +16,13 @@ from commands.clusters.arguments import bootstrap_of, target_of
 from commands.connecting.connection import client_properties
 
 _TIMEOUT_S: Final = 1.0
-"""The longest acceptable delay after a key press."""
+"""How long shell completion waits for the cluster after a key press."""
 
 
 def names_of(kind: str, options: argparse.Namespace) -> list[str]:
-    """Returns all names of a kind, or none if the cluster does not respond promptly. Errors are left for the command to
-    report when it runs.
+    """Returns the cluster's names of one kind, such as topics, for shell completion.
+
+    The list is empty after an error or a slow response. The command itself reports errors when it runs.
 
     The process exits without waiting for the background thread.
     """

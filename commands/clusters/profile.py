@@ -30,7 +30,7 @@ from commands.terminal.rows import Column, note, show, warn
 from common.exits import OK
 
 _PATH_KEYS: Final = (".location", ".file", "java.security.auth.login.config", "java.security.krb5.conf")
-"""The ends of the keys whose values are paths."""
+"""The suffixes of the property keys whose values are file paths."""
 _PUBLIC_KEYS: Final = (
     *_PATH_KEYS,
     REGISTRY_URL,
@@ -41,7 +41,9 @@ _PUBLIC_KEYS: Final = (
     ".bytes",
     ".size",
 )
-"""The ends of harmless keys that brokers do not have. Other unknown keys count as secrets."""
+"""The suffixes of client property keys whose values may be shown. Other keys that brokers do not know count as
+secrets.
+"""
 
 
 def add(parser: argparse.ArgumentParser) -> None:
@@ -180,7 +182,11 @@ def _given_properties(options: argparse.Namespace) -> dict[str, str]:
 
 
 def _absolute(key: str, value: str, folder: str) -> str:
-    """Makes a path absolute. Like Kafka it tries the working directory, and then the `folder` of the copied file."""
+    """Returns a property's value, made absolute if it is a path.
+
+    A relative path is looked up in the working directory, as Kafka does, and then in `folder`, where the copied file
+    is.
+    """
     if not key.endswith(_PATH_KEYS) or not value.strip():
         return value
     path = os.path.expanduser(value.strip())

@@ -1,4 +1,6 @@
-"""`barnabas cluster`: nodes and cluster-wide operations. Each action has its own module."""
+"""`barnabas cluster`: nodes and cluster-wide operations. Start here, with the options; each action has its own
+module.
+"""
 
 from __future__ import annotations
 
@@ -143,7 +145,7 @@ def _add_controllers(actions: Actions) -> None:
 
 
 def _run(options: argparse.Namespace) -> int:
-    """Imports only the action that runs, because probes call `health` often."""
+    """Imports and runs the chosen action. The other actions are not imported, because probes call `health` often."""
     match options.action:
         case "info":
             from commands.clusters.operations.info import run

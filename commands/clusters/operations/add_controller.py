@@ -51,8 +51,10 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _local_controller(options: argparse.Namespace) -> Controller | None:
-    """Returns the controller of the given server.properties, if it is on this host. Other nodes' files only
-    authenticate."""
+    """Returns the controller that the server.properties in --command-config describes, if it is on this host.
+
+    The file of another node is used only for authentication.
+    """
     node = None if options.command_config is None else node_file(options.command_config)
     if node is None:
         return None

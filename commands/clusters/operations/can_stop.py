@@ -1,4 +1,6 @@
-"""`barnabas cluster can-stop`: the gate of a rolling restart."""
+"""`barnabas cluster can-stop`: checks that nodes can stop without an outage, as each step of a rolling restart
+requires.
+"""
 
 from __future__ import annotations
 

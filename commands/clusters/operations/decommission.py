@@ -93,7 +93,10 @@ class _Decommission:
         return self._attempts.code
 
     def _verify(self, votes: VoteRemoval) -> list[int]:
-        """Raises ClientError unless the nodes are still empty. Returns the other nodes that would stop with them."""
+        """Checks again that the nodes have no replicas, and raises ClientError if they do.
+
+        Returns the other nodes that would stop together with them.
+        """
         nodes = set(self._nodes)
         state = retry(self._client, lambda: observe_for_stop(self._client, nodes))
         if remaining := [f"{each.topic}-{each.partition}" for each in state.partitions if nodes & set(each.replicas)]:
@@ -103,7 +106,10 @@ class _Decommission:
         return sorted(state.stopping - nodes)
 
     def _observe(self) -> Observation:
-        """Raises ClientError if topics are hidden, because their replicas would be left behind."""
+        """Returns the cluster's current replica layout.
+
+        Raises ClientError if the user may not describe some topics, because their replicas would be left behind.
+        """
         until = time.monotonic() + PROPAGATION_S
         while (found := self._executor.observe()).hidden_topics:
             if time.monotonic() > until:
@@ -152,7 +158,7 @@ class _Decommission:
         return moves
 
     def _remaining(self, found: Observation) -> list[TopicPartition]:
-        """Returns the partitions that still have a replica there."""
+        """Returns the partitions that still have a replica on the nodes or in the directory being decommissioned."""
         layout = found.layout
         return [
             name
@@ -171,7 +177,9 @@ class _Decommission:
         )
 
     def _doomed_moves(self, found: Observation) -> list[TopicPartition]:
-        """Returns the reassignments to a leaving broker that is down or full. They can never end."""
+        """Returns the partitions being moved to a decommissioned broker that is down or full. These moves can never
+        finish.
+        """
         layout = found.layout
         return sorted(
             name

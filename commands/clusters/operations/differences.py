@@ -71,7 +71,10 @@ def run(options: argparse.Namespace) -> int:
 
 
 def select_reports(client: Client, reported: ReportedDifferences, names: Sequence[str]) -> Reports:
-    """Returns those of the named partitions, or all, and warns of brokers that have reported nothing."""
+    """Returns the reported replica differences of the named partitions, or of all if `names` is empty.
+
+    Warns about brokers that did not respond, or that cannot compare replicas.
+    """
     if reported.silent:
         warn(f"further differences may be known only to {describe_brokers(reported.silent)}, without a response")
     if reported.older:

@@ -1,4 +1,4 @@
-"""`barnabas cluster dirs`."""
+"""`barnabas cluster dirs`: shows how full the brokers' log directories are."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`barnabas cluster elect`."""
+"""`barnabas cluster elect`: runs preferred or unclean leader elections."""
 
 from __future__ import annotations
 
@@ -54,7 +54,9 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _leaderless(client: Client, options: argparse.Namespace) -> dict[TopicPartition, Partition]:
-    """Returns the leaderless partitions, once the user accepts the loss of records."""
+    """Returns the named partitions that have no leader, after the user confirms that an unclean election loses
+    records.
+    """
     wanted = partitions_in(client, options.names)
     found = {
         partition: each

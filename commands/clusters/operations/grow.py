@@ -1,4 +1,4 @@
-"""Connects `barnabas cluster grow` like the other cluster commands. Its steps are in `commands/setup/grow.py`."""
+"""`barnabas cluster grow`: connects to the cluster, and runs the steps in `commands/setup/grow.py`."""
 
 from __future__ import annotations
 

@@ -100,7 +100,7 @@ def health(client: Client) -> Row:
 
 
 def _cluster_files(client: Client, brokers: Collection[int]) -> list[ApplyStatus]:
-    """Without a broker whose advertised address works, it asks at the bootstrap address."""
+    """Asks each broker whether its cluster file is applied. If `brokers` is empty, asks at the bootstrap address."""
 
     def describe(broker: int) -> ApplyStatus | None:
         with client.timeout(BROKER_TIMEOUT_S), suppress(UnreachableError):  # The other checks report that.
@@ -111,7 +111,10 @@ def _cluster_files(client: Client, brokers: Collection[int]) -> list[ApplyStatus
 
 
 def _await_cluster_files(client: Client, unreachable: Set[int]) -> list[ApplyStatus]:
-    """Scripts use this command to wait for a new cluster, and need its topics."""
+    """Waits until a new cluster has applied its cluster file, or the API timeout passes. Returns the brokers' statuses.
+
+    Scripts use `cluster health` to wait for a new cluster, and need its topics to exist.
+    """
     client.warn(f"the cluster file is not applied yet; waiting for up to {client.api_timeout_s:g} s")
     deadline_s = time.monotonic() + client.api_timeout_s
     while True:
@@ -122,14 +125,20 @@ def _await_cluster_files(client: Client, unreachable: Set[int]) -> list[ApplySta
 
 
 def _directories(client: Client, nodes: Collection[int]) -> tuple[list[Directory], dict[int, UnreachableError]]:
-    """Also returns the brokers that do not respond. They stay in the ISR until their sessions expire."""
+    """Returns the brokers' log directories, and the error for each broker that does not respond.
+
+    An unresponsive broker stays in the ISR until its session expires, so the metadata does not reveal it.
+    """
     with client.timeout(BROKER_TIMEOUT_S):
         found, failures = describe_log_dirs(client, nodes)
     return found, {broker: each for broker, each in failures.items() if isinstance(each, UnreachableError)}
 
 
 def _count_under_min_isr(client: Client, topics: Collection[Topic]) -> int | None:
-    """Returns None if the user may not read the settings. These partitions count as out of sync in any case."""
+    """Counts the partitions below min.insync.replicas, or returns None if the user may not read that setting.
+
+    These partitions are reported as out of sync in either case.
+    """
     lacking = [topic for topic in topics if any(len(each.isr) < len(each.replicas) for each in topic.partitions)]
     try:
         needed = needed_in_sync(client, [topic.name for topic in lacking])
@@ -158,7 +167,9 @@ def _count_unusable(client: Client, topics: Collection[Topic], unreachable: Set[
 
 
 def _ask_scrubbers(client: Client, brokers: Collection[int]) -> dict[int, ScrubStatus]:
-    """Leaves out the brokers that do not tell: Apache Kafka does not, and the user needs DescribeConfigs."""
+    """Returns the scrub status of each broker that reports one. Apache Kafka does not, and the user needs
+    DescribeConfigs.
+    """
 
     def ask(broker: int) -> list[ScrubStatus]:
         with client.timeout(BROKER_TIMEOUT_S), suppress(UnreachableError, RefusedError):
@@ -169,8 +180,10 @@ def _ask_scrubbers(client: Client, brokers: Collection[int]) -> dict[int, ScrubS
 
 
 def _quorum(client: Client, expected: Set[int]) -> tuple[Row, Set[int]]:
-    """Also returns the nodes that are known to run. `has_quorum` is None if the cluster has no such API, or denies it
-    to this user."""
+    """Returns the health fields of the controller quorum, and the nodes that are known to be running.
+
+    `has_quorum` is None if the cluster has no quorum API, or denies it to this user.
+    """
     try:
         liveness = observe_liveness(client, expected)
     except UnreachableError:

@@ -1,4 +1,4 @@
-"""`barnabas cluster info`."""
+"""`barnabas cluster info`: shows the brokers, the controller quorum and the feature levels."""
 
 from __future__ import annotations
 

@@ -127,10 +127,14 @@ class _Planner:
         self._chosen = chosen
         self._moving = reassignments(client)
         self._needed = Counter[tuple[int, str]]()
-        """The bytes that the planned copies take in each log directory, since the old logs stay."""
+        """The disk space that the planned copies need, by broker and log directory. The old logs stay beside the
+        copies.
+        """
 
     def plan(self, name: TopicPartition, reports: Sequence[ReplicaDifference]) -> PartitionWork:
-        """Changes nothing. Raises CannotKeepError."""
+        """Plans the repair of one partition, without changing anything. Raises CannotKeepError if it cannot be repaired
+        now.
+        """
         topic_id, partition = describe_partition(self._client, name)
         if any(each.topic_id != uuid_to_string(topic_id) for each in reports):
             raise CannotKeepError("the difference is of a deleted topic with this name, and ends by itself")
@@ -161,7 +165,10 @@ class _Planner:
         return PartitionWork(name, topic_id, partition, plan, source, stores_choices, self._discards, discarded)
 
     def _must_discard(self, broker: int, reply: RecopyReply, size: int) -> bool:
-        """Whether the broker lacks room for copies of this size. Raises CannotKeepError unless it may discard."""
+        """Whether the broker must delete its old log to make room for copies of `size` bytes.
+
+        Raises CannotKeepError if room is lacking, but --discard was not given or the broker does not support it.
+        """
         if reply.usable_bytes is None or size <= reply.usable_bytes:
             return False
         if self._discards and reply.stores_choices:
@@ -197,9 +204,12 @@ def _describe_holders(works: Sequence[PartitionWork]) -> list[str]:
 
 
 def _wait_until_equal(client: Client, resolved: Mapping[TopicPartition, int], attempts: Attempts) -> None:
-    """Waits for as long as the brokers' comparison makes progress, and fails the partitions that are not equal then.
-    `resolved` has the offsets whose reports may be outdated. A report of a later offset can be outdated too, so it
-    counts as a new difference once its broker has had the time to check it again."""
+    """Waits until the brokers find the repaired replicas equal, and records a failure for each partition that is not.
+
+    The wait ends when the comparison stops making progress. `resolved` maps each partition to the offset of its
+    repaired difference, whose reports may be outdated. A report of a later offset can be outdated too, so it counts as
+    a new difference only once its broker has had time to check it again.
+    """
     rows: list[ReplicaDifference] = []
     changed_s, line_due_s = 0.0, time.monotonic() + LINE_INTERVAL_S
     while resolved:

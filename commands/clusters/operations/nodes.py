@@ -9,7 +9,9 @@ from client.errors import ClientError
 
 
 def known_brokers(client: Client, wanted: Collection[int]) -> list[int]:
-    """Returns the given brokers, or all if none are given. Raises ClientError for an unknown one."""
+    """Returns the wanted broker ids, or all running ones if none are given. Raises ClientError if one is down or
+    unknown.
+    """
     there = sorted(client.retry(client.view).nodes)
     for broker in wanted:
         if broker not in there:

@@ -1,4 +1,4 @@
-"""Prints plans: the moves, and the brokers before and after."""
+"""Prints reassignment plans: the replica moves, and each broker's load before and after them."""
 
 from __future__ import annotations
 
@@ -38,7 +38,9 @@ def move_row(partition: TopicPartition, move: Move) -> Row:
 
 
 def show_plan(client: Client, layout: Layout, moves: Moves, options: argparse.Namespace) -> None:
-    """Prints rows of the kinds `move`, `broker` and, if a broker has several, `directory`."""
+    """Prints a plan's moves, and the load of each broker before and after. Log directories are shown if a broker has
+    several.
+    """
     form = output_format(options)
     has_directories = any(len(each.directories) > 1 for each in layout.brokers.values())
     rows = [{"kind": "move", **move_row(name, move), "directories": move.directories} for name, move in moves.items()]

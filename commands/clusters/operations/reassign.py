@@ -102,8 +102,11 @@ def _begin(client: Client, options: argparse.Namespace) -> int:
 
 
 def _warn_of_held_up_writes(client: Client, moves: Moves) -> None:
-    """New replicas count toward min.insync.replicas at once, before they are copied. So a topic whose replication
-    factor grows may have too small an ISR until then."""
+    """Warns about topics that will reject acks=all writes until their new replicas have caught up.
+
+    New replicas count toward min.insync.replicas at once, before they are copied. So a topic whose replication factor
+    grows may have too small an ISR until then.
+    """
     needed: dict[str, int] = {}
     with suppress(RefusedError):  # A reassignment does not require the DescribeConfigs permission.
         needed = needed_in_sync(client, {partition.topic for partition in moves})
@@ -124,7 +127,9 @@ def _warn_of_held_up_writes(client: Client, moves: Moves) -> None:
 
 
 def _start_moves(client: Client, moves: Moves, rate: int | None, attempts: Attempts) -> Collection[TopicPartition]:
-    """Starts the moves, and returns the rejected ones. If nothing moves, no throttle remains."""
+    """Starts the reassignments, and returns the partitions that the cluster rejected. If none starts, the throttle is
+    removed.
+    """
     unused = client.clone()
 
     def give_up() -> None:

@@ -1,4 +1,4 @@
-"""`barnabas cluster rebalance`."""
+"""`barnabas cluster rebalance`: moves replicas to even out bytes, replicas and leaders among the brokers."""
 
 from __future__ import annotations
 
@@ -73,7 +73,9 @@ def _plan(client: Client, found: Observation, options: argparse.Namespace) -> Mo
 
 
 def _unrelieved(after: Layout) -> list[tuple[int, str]]:
-    """Returns the full log directories that keep replicas, although the plan leaves them above the limit."""
+    """Returns the (broker, path) of each full log directory that still has replicas and exceeds the disk limit after
+    the plan.
+    """
     return [
         (broker, path)
         for (broker, path), load in sorted(directory_loads(after).items())
@@ -85,7 +87,10 @@ def _unrelieved(after: Layout) -> list[tuple[int, str]]:
 
 
 def _usable_layout(found: Observation, excluded: Collection[int]) -> Layout:
-    """Raises MoveError if a broker with replicas is down: its return would undo the balance."""
+    """Returns the layout to rebalance, with `excluded` brokers cordoned and out-of-sync partitions pinned in place.
+
+    Raises MoveError if a broker with replicas is down and not excluded, because its return would undo the balance.
+    """
     layout = found.layout
     holding = {broker for each in layout.partitions.values() for broker in each.replicas}
     if down := sorted(holding - found.alive - set(excluded)):
@@ -95,7 +100,7 @@ def _usable_layout(found: Observation, excluded: Collection[int]) -> Layout:
 
 
 def _explain(found: Observation, after: Layout, options: argparse.Namespace) -> None:
-    """Names everything that limits the plan."""
+    """Prints everything that limits a rebalance plan, such as out-of-sync replicas and full or cordoned disks."""
     if lagging := sorted(found.out_of_sync - found.running.keys()):
         say(f"{pluralize(len(lagging), 'partition')} with replicas out of sync cannot move: {some_of(lagging)}.")
     if found.running:

@@ -1,4 +1,4 @@
-"""`barnabas cluster remove-controller`."""
+"""`barnabas cluster remove-controller`: removes a controller from the voters of the quorum."""
 
 from __future__ import annotations
 

@@ -51,10 +51,10 @@ class PartitionWork(NamedTuple):
     plan: KeepPlan
     source: RecopyReply
     stores_choices: dict[int, bool]
-    """For each running broker."""
+    """Whether each running broker supports storing which replica was chosen, by broker id."""
     may_discard: bool
     discarded: list[int]
-    """Those of the copied brokers that have no room for two logs."""
+    """The brokers that must delete their old log before copying, because they have no room for both logs."""
 
     def build_row(self, broker: int, result: str, stray_path: str | None = None) -> Row:
         return {
@@ -92,7 +92,10 @@ def build_call(topic_id: Uuid, partition: Partition, offset: int) -> RecopyLog:
 
 
 def keep_side(client: Client, work: PartitionWork) -> Iterator[Row]:
-    """After a failure, the source stays the preferred leader, so that consumers read the chosen records."""
+    """Makes the differing replicas of a partition copy the chosen one, and yields a result row for each broker.
+
+    After a failure, the chosen replica stays the preferred leader, so that consumers read the chosen records.
+    """
     is_reordered = work.plan.order != work.before.replicas
     if is_reordered:
         _reorder(client, work.name, work.plan.order)
@@ -111,7 +114,11 @@ def keep_side(client: Client, work: PartitionWork) -> Iterator[Row]:
 
 
 def _discard_logs(client: Client, work: PartitionWork) -> None:
-    """Removes all those replicas at once. One that stayed would hold up tiering, so a new copy might not fit."""
+    """Makes the brokers in `work.discarded` delete their logs, by removing them from the partition and adding them
+    again.
+
+    All are removed at once: one that stayed would hold up tiering, so a new copy might not fit.
+    """
     name, replicas = work.name, work.before.replicas
     remaining = [each for each in work.plan.order if each not in work.discarded]
 
@@ -195,8 +202,11 @@ def _elect_source(client: Client, work: PartitionWork) -> Partition:
 
 
 def _announce_choice(client: Client, work: PartitionWork) -> RecopyLog:
-    """Lets the source lead, and returns the call for that epoch. Brokers without a replica learn the choice too, so
-    that none reports the backup as ok before it has the kept records."""
+    """Elects the chosen replica as leader, tells all brokers of the choice, and returns the request for that leader
+    epoch.
+
+    Brokers without a replica are told too, so that none reports the backup as ok before it has the kept records.
+    """
     call = build_call(work.topic_id, _elect_source(client, work), work.plan.offset)
     for broker in work.stores_choices:
         call_recopy(client, broker, replace(call, is_chosen=True))
@@ -204,7 +214,11 @@ def _announce_choice(client: Client, work: PartitionWork) -> RecopyLog:
 
 
 def _copy(client: Client, work: PartitionWork, broker: int) -> RecopyReply:
-    """Tries again after an election or a restart, each of which ends a copy."""
+    """Has a broker copy the chosen log, and waits for the result. Retries, since an election or a restart aborts a
+    copy.
+
+    The source broker instead saves the records that tiered storage lacks.
+    """
     for attempt in range(COPY_ATTEMPTS):
         time.sleep(RETRY_S * attempt)
         call = _announce_choice(client, work)

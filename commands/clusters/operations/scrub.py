@@ -36,7 +36,7 @@ _COLUMNS: Final = (
 
 
 class _Pass:
-    """The pass of one broker."""
+    """Starts and tracks one broker's scrub of its segments."""
 
     def __init__(self, client: Client, broker: int) -> None:
         self._client = client
@@ -58,7 +58,7 @@ class _Pass:
 
     @property
     def reasons(self) -> list[str]:
-        """Why some of its logs were not compared."""
+        """The reasons why some of the broker's logs were not compared with other replicas."""
         is_older = self.status.compared_bytes is None and self.status.read_bytes
         return ["it is an older release"] if is_older else list(self.status.uncompared_reasons)
 

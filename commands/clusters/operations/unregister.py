@@ -1,4 +1,4 @@
-"""`barnabas cluster unregister`."""
+"""`barnabas cluster unregister`: removes the registration of a stopped broker, or of a controller that is no voter."""
 
 from __future__ import annotations
 

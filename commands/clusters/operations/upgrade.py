@@ -1,4 +1,4 @@
-"""`barnabas cluster upgrade`: feature levels."""
+"""`barnabas cluster upgrade`: raises the cluster's feature levels."""
 
 from __future__ import annotations
 
@@ -65,7 +65,10 @@ def _common_features(by_broker: Mapping[int, Mapping[str, Feature]]) -> dict[str
 def _explain(
     by_broker: Mapping[int, Mapping[str, Feature]], wanted: Mapping[str, int], *, is_explicit: bool
 ) -> list[str]:
-    """Says why levels stay as they are. The controller's own refusal names a controller or a fenced broker."""
+    """Returns messages that explain why feature levels were not raised.
+
+    Only running brokers are covered. The controller's own error names a controller or a fenced broker that is too old.
+    """
     features = _common_features(by_broker)
     lines = [f"{name} was at level {level} already." for name, level in wanted.items() if level == features[name].level]
     for name in wanted if is_explicit else sorted({name for each in by_broker.values() for name in each}):

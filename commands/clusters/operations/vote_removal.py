@@ -22,7 +22,7 @@ from protocol.ids import ZERO_UUID
 
 class VoteRemoval:
     def __init__(self, client: Client, nodes: Collection[int], *, keeps_votes: bool) -> None:
-        """Raises ClientError if the quorum cannot do without the nodes."""
+        """Plans the removal of the nodes from the voters. Raises ClientError if the quorum cannot do without them."""
         self._client = client
         status = observe_votes(client)
         self._voters = set(status.voters)
@@ -76,6 +76,6 @@ class VoteRemoval:
         self.note_voters(watch_for_rejoining(self._client, self._watched))
 
     def note_voters(self, voters: Collection[int]) -> None:
-        """Takes note of leaving nodes that vote after the removal."""
+        """Records that these decommissioned nodes are voters again, so that their votes no longer count as removed."""
         self.rejoining |= set(voters) - self.kept
         self.removed -= self.rejoining

@@ -1,4 +1,4 @@
-"""The rows, the connection and the checks for auto-join that the commands for voters share."""
+"""Helpers for the commands that change the quorum's voters: output rows, the connection, and checks for auto-join."""
 
 from __future__ import annotations
 
@@ -22,7 +22,9 @@ from protocol.ids import uuid_to_string
 
 AUTO_JOIN: Final = "controller.quorum.auto.join.enable"
 REJOIN_S: Final = 8.0
-"""A controller with auto-join asks for its vote within a fetch timeout, which is 2 seconds by default."""
+"""How long to watch whether a removed voter joins again. With auto-join, it asks within a fetch timeout (2 s by
+default).
+"""
 POLL_S: Final = 0.5
 COLUMNS: Final = (
     Column("controller", is_number=True),
@@ -42,7 +44,9 @@ def row(controller: Controller, vote: str) -> Row:
 
 
 def client_of_quorum(options: argparse.Namespace) -> Client:
-    """Returns a client of the brokers; if only a server.properties is given, of the controllers that it names."""
+    """Returns a client for quorum changes. It connects to the brokers, or, if only a server.properties is given, to the
+    controllers named there.
+    """
     if target_of(options).servers is None and options.command_config is not None:
         node = node_file(options.command_config)
         if node is not None:
@@ -52,8 +56,10 @@ def client_of_quorum(options: argparse.Namespace) -> Client:
 
 
 def watch_for_rejoining(client: Client, nodes: Set[int]) -> set[int]:
-    """Returns the nodes that take their removed vote back. Their settings cannot tell: a broker does not report those
-    of a dedicated controller."""
+    """Watches the quorum for a few seconds, and returns those of the removed `nodes` that become voters again.
+
+    Their auto-join setting cannot be read instead, because a broker does not report a dedicated controller's settings.
+    """
     rejoined: set[int] = set()
     deadline_s = time.monotonic() + REJOIN_S
     while nodes - rejoined and time.monotonic() < deadline_s:
@@ -64,7 +70,7 @@ def watch_for_rejoining(client: Client, nodes: Set[int]) -> set[int]:
 
 
 def joins_automatically(client: Client, node: int) -> bool | None:
-    """Returns None if the node cannot be asked. It then has to be watched."""
+    """Whether the node has controller.quorum.auto.join.enable set, or None if the node cannot be asked."""
     value = _read_setting(client, node, AUTO_JOIN)
     return None if value is None else value == "true"
 
