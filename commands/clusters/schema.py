@@ -226,7 +226,7 @@ def _read_definition(registry: Registry, options: argparse.Namespace) -> Definit
 
 
 def _run_check(options: argparse.Namespace) -> int:
-    """Exits with 1 if the schema is not compatible."""
+    """Runs `barnabas schema check`. The exit code is 1 if the schema is not compatible with the subject."""
     subject, form = options.subject, output_format(options)
     with open_registry(options) as registry:
         if options.version is not None:
@@ -306,7 +306,7 @@ def _delete(registry: Registry, name: str, options: argparse.Namespace) -> list[
 
 
 def _unset_level(registry: Registry, subject: str | None) -> bool:
-    """Returns whether it had one."""
+    """Removes a subject's own compatibility level, and returns whether the subject had one."""
     if registry.level(subject) is None:
         return False
     registry.unset_level(subject)
@@ -334,7 +334,10 @@ def _run_level(options: argparse.Namespace) -> int:
 
 
 def _match_subjects(registry: Registry, wanted: list[str]) -> list[str]:
-    """A subject can have a level before its first version."""
+    """Returns the subjects that match names and patterns.
+
+    An unknown name is accepted with a note, because a subject can have a compatibility level before its first version.
+    """
     if not wanted:
         return []
     known = set(registry.subjects())

@@ -1,4 +1,4 @@
-"""`barnabas sql`: its arguments. The query runs in `commands/sql`, which needs the extra `sql`."""
+"""`barnabas sql`: defines the command's arguments. The query runs in `commands/sql`, which needs `barnabas[sql]`."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _column_type(text: str) -> tuple[str, str]:
-    """An argparse type."""
+    """Parses `COLUMN=TYPE` into the column's name and its SQL type. An argparse type."""
     column, _, type_ = text.rpartition("=")
     if not (column.strip() and type_.strip()):
         raise argparse.ArgumentTypeError(f"{text!r} is not a column and its type: write it as total=DOUBLE")

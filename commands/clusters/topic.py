@@ -161,7 +161,9 @@ def _run_describe(options: argparse.Namespace) -> int:
 
 
 def _readable_settings(client: Client, topics: Collection[str]) -> dict[str, list[Entry]]:
-    """Omits the topics whose settings the user may not read, with a warning."""
+    """Returns the config entries of each topic. Topics whose settings the user may not read are omitted, with a
+    warning.
+    """
     from client.configs import TOPIC, Resource, describe_configs
 
     def describe(names: Collection[str]) -> dict[str, list[Entry]] | None:
@@ -334,7 +336,9 @@ def _warn_of_internal(names: Sequence[str]) -> None:
 
 
 def _record_count_text(client: Client, names: Sequence[str]) -> str:
-    """Describes the number of records by their offsets. Compacted topics have fewer."""
+    """Returns a text such as `120 records` for the topics. It counts offsets, so compacted topics have fewer
+    records.
+    """
     from client.offsets import EARLIEST, LATEST, leaders, list_offsets
 
     partitions = leaders(client, names)

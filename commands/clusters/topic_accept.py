@@ -1,4 +1,4 @@
-"""`barnabas topic accept`: ends the reports about topics that are meant to be less durable than their cluster.
+"""`barnabas topic accept`: stops reporting topics that are intentionally less durable than their cluster.
 
 The list is a setting of the cluster. So the watchers of all machines see it, and an application cannot change it.
 """

@@ -1,4 +1,4 @@
-"""`barnabas topic verify`: checks that the recorded objects of tiered topics exist."""
+"""`barnabas topic verify`: checks that the remote segments of tiered topics exist in the object store."""
 
 from __future__ import annotations
 

@@ -34,7 +34,10 @@ from common.times import time_text
 from protocol.coordinator.partitioning import TRANSACTION_STATE_TOPIC
 
 IDLE: Final = "20m"
-"""Above the default transaction.max.timeout.ms of 15 minutes."""
+"""The default idle time after which a transaction can count as hanging.
+
+It is above the default transaction.max.timeout.ms of 15 minutes.
+"""
 _STATES: Final = (
     *("Empty", "Ongoing", "PrepareCommit", "PrepareAbort"),
     *("CompleteCommit", "CompleteAbort", "PrepareEpochFence", "Dead"),

@@ -1,4 +1,4 @@
-"""Chooses the one key that librdkafka takes, from a store with several."""
+"""Chooses a TLS client key for librdkafka, which takes only one, from a key store that has several."""
 
 from __future__ import annotations
 

@@ -41,7 +41,7 @@ def open_client(
 
 
 def key_values(texts: Sequence[str]) -> dict[str, str]:
-    """Returns the keys and values of texts such as `a=b`. A value may be empty."""
+    """Parses `KEY=VALUE` texts into a dictionary. A value may be empty."""
     pairs = (text.partition("=") for text in texts)
     return {key: value for key, _, value in pairs if key}
 
@@ -65,7 +65,7 @@ def client_properties(*files: str, servers: str | None = None, of_controllers: b
 
 
 def node_file(file: str) -> NodeFile | None:
-    """Returns the file as a node's configuration; None if it has client connection settings.
+    """Returns a properties file as a node's configuration, or None if it is a client's configuration.
 
     Raises ClientError for a generated file of another format.
     """

@@ -21,13 +21,13 @@ ANY: Final = -(2**63)
 
 class _Number(NamedTuple):
     least: int
-    """The minimum in Java."""
+    """The smallest value that Kafka's Java client accepts."""
     most: int
     lowest: int
-    """The minimum in librdkafka, which rejects or reinterprets lower values."""
+    """The smallest value to pass to librdkafka, which rejects or reinterprets lower ones."""
     highest: int
     name: str | None = None
-    """Its name in librdkafka, if that differs."""
+    """The property's name in librdkafka, if it differs from Java's."""
     unit: int = 1
 
 
@@ -86,7 +86,10 @@ _ASSIGNORS: Final = "partition.assignment.strategy"
 _IGNORES_KEYS: Final = "partitioner.ignore.keys"
 _PARTITIONER: Final = "partitioner.class"
 _LIBRARY_PARTITIONER: Final = "partitioner"
-"""librdkafka's own key. Its producers hash keys differently from Java's, and a command may have to match them."""
+"""The name of librdkafka's own partitioner property.
+
+librdkafka's producers hash keys differently from Java's, and a command may have to match them.
+"""
 _ROUND_ROBIN: Final = "org.apache.kafka.clients.producer.RoundRobinPartitioner"
 _LEVELS: Final = tuple(f"compression.{codec}.level" for codec in ("gzip", "lz4", "zstd"))
 _LEVEL_MAX: Final = 12
@@ -96,7 +99,7 @@ _REFUSED: Final = {
     **dict.fromkeys(_CLASSES, "Java classes cannot be loaded"),
     "transactional.id": "records are written without transactions",
 }
-"""These affect records, so ignoring them would surprise the user."""
+"""The unsupported Java properties that are rejected, each with the reason. Ignoring them would change the records."""
 _WITHOUT_EFFECT: Final = (
     *("auto.include.jmx.reporter", "bootstrap.resolve.timeout.ms", "buffer.memory.", "default.api.timeout.ms"),
     *("enable.metrics.push", "exclude.internal.topics", "internal.", "key.deserializer", "key.serializer"),
@@ -114,7 +117,7 @@ _BACKOFF_MAX_MS: Final = 1000
 
 
 def has_counterpart(kind: str, key: str) -> bool:
-    """Whether a producer or consumer property has an effect here."""
+    """Whether a property of Java's producer or consumer is passed on to librdkafka in some form."""
     known = (*_NUMBERS[kind], *_WORDS[kind], *_NAMES[kind], *_OWN_WAYS[kind])
     return key in known or (key.startswith(_OF_SECURITY) and key not in _REFUSED)
 
@@ -130,7 +133,10 @@ def check_numbers(kind: str, properties: Mapping[str, str]) -> dict[str, int]:
 
 
 def library_settings(kind: str, properties: Mapping[str, str]) -> dict[str, str | int]:
-    """Returns all settings except those of security. `kind` is producer or consumer. Raises ClientError."""
+    """Translates Java client properties, except those for security, into librdkafka settings.
+
+    `kind` is `producer` or `consumer`. Raises ClientError for an invalid or unsupported value.
+    """
     numbers = check_numbers(kind, properties)
     words = {key: properties[key].strip().lower() for key in _WORDS[kind] if key in properties}
     names = {key: properties[key] for key in _NAMES[kind] if key in properties}
@@ -146,7 +152,7 @@ def library_settings(kind: str, properties: Mapping[str, str]) -> dict[str, str 
 def _of_producer(
     properties: Mapping[str, str], numbers: dict[str, int], words: Mapping[str, str]
 ) -> dict[str, str | int]:
-    """Returns the settings that depend on several properties, and makes related numbers consistent."""
+    """Returns the librdkafka producer settings that depend on several properties. Also adjusts related `numbers`."""
     # By default, partition keys as Java's producer does.
     ignores_keys = _is_true(properties, _IGNORES_KEYS) or bool(properties.get(_PARTITIONER, "").strip())
     default = "random" if ignores_keys else "murmur2_random"
@@ -167,7 +173,9 @@ def _of_producer(
 
 
 def _of_consumer(properties: Mapping[str, str], numbers: dict[str, int], words: dict[str, str]) -> dict[str, str | int]:
-    """Returns the same for a consumer."""
+    """Returns the librdkafka consumer settings that depend on several properties. Also adjusts `numbers` and
+    `words`.
+    """
     if not properties.get("group.id", "any").strip():
         raise ClientError("group.id is empty: name a group, or leave it out")  # The library would crash.
     settings: dict[str, str | int] = {}
@@ -187,8 +195,11 @@ def _of_consumer(properties: Mapping[str, str], numbers: dict[str, int], words: 
 
 
 def _assignors(text: str) -> str:
-    """Returns librdkafka's names of the assignors. It cannot mix cooperative and eager assignors; a group whose members
-    offer both kinds picks an eager one."""
+    """Translates Java's partition.assignment.strategy into librdkafka's assignor names.
+
+    librdkafka cannot mix cooperative and eager assignors. If both are listed, the eager ones are kept, as a group whose
+    members offer both kinds would pick an eager one.
+    """
     known = {"RangeAssignor": "range", "RoundRobinAssignor": "roundrobin", "CooperativeStickyAssignor": ""}
     found = [known[name] for each in text.split(",") if (name := each.strip().rpartition(".")[2]) in known]
     if not found:

@@ -50,7 +50,7 @@ def library() -> ModuleType:
 
 @contextmanager
 def as_client_errors() -> Iterator[None]:
-    """Turns the library's exceptions into ClientError."""
+    """Turns confluent-kafka's exceptions in the block into ClientError."""
     confluent_kafka = library()
     try:
         yield
@@ -81,7 +81,7 @@ def translate_properties(kind: str, properties: Mapping[str, str]) -> dict[str, 
 
 
 def _silent() -> logging.Logger:
-    """Discards librdkafka's log, which repeats its callbacks and exceptions."""
+    """Returns a disabled logger for librdkafka, whose log only repeats its callbacks and exceptions."""
     logger = logging.getLogger("librdkafka")
     logger.disabled = True
     return logger

@@ -1,4 +1,4 @@
-"""Recognizes the files of `barnabas client` that read as properties, but are not those of a Java client. Pure.
+"""Detects files from `barnabas client` that parse as properties, but are not a Java client's configuration. Pure.
 
 Such a file would set no address or no login, and the command would connect to another cluster or fail obscurely.
 """
@@ -18,12 +18,15 @@ _FORMATS: Final = {
     "only a user's name and password": {"cluster.id", "username", "password"},
     "only a certificate": {"-----BEGIN", "-----END"},
 }
-"""The keys identify a format, because users rename and edit the files."""
+"""The typical keys of each non-Java file format. Keys identify a format, because users rename and edit the files."""
 _JAVA_KEYS: Final = {"bootstrap.servers", "security.protocol", "schema.registry.url", "process.roles"}
 
 
 def check_java_format(file: str, keys: Set[str]) -> None:
-    """Raises ClientError. A file passes if the user has added a Java client's connection to it."""
+    """Raises ClientError if `keys` show that the file is in another format than a Java client's properties.
+
+    A file passes if the user has added a Java client's connection settings to it.
+    """
     if not keys.isdisjoint(_JAVA_KEYS):
         return
     for contents, typical_keys in _FORMATS.items():

@@ -29,7 +29,7 @@ DIRECTORY: Final = "BARNABAS_DIR"
 SYSTEM_DIRECTORY: Final = Path("/etc/barnabas")
 ADMIN_FILE: Final = "admin.properties"
 GENERATED_HEADER: Final = "# Written by barnabas"
-"""The start of a generated file. An administrator's own file of the same name has never applied by itself."""
+"""The first words of a file that Barnabas has generated. An admin.properties without them is never used implicitly."""
 
 SERVERS: Final = "bootstrap.servers"
 DEFAULT_PORT: Final = 9092
@@ -40,7 +40,7 @@ _HOST_ALONE: Final = re.compile(r"(?!\d+$)(\w+://)?([\w.-]+|\[[\w.:%-]+\])", re.
 
 class Target(NamedTuple):
     servers: str | None = None
-    """The addresses from an option or a variable."""
+    """The bootstrap servers from an option or an environment variable."""
     config: str | None = None
     """The path of the client's properties."""
     registry: str | None = None
@@ -60,12 +60,14 @@ class Target(NamedTuple):
 
     @property
     def is_bootstrap_generated(self) -> bool:
-        """Whether the addresses are those of the administrator's file."""
+        """Whether the bootstrap servers come from the admin.properties that `barnabas init` has generated."""
         return self.servers is None and self.saved_as is not None and self.saved_as == self.config
 
     @property
     def is_default_node(self) -> bool:
-        """Whether this is the node that a plain `barnabas serve` starts, and no saved connection suggests another."""
+        """Whether the target is the node that a plain `barnabas serve` starts, and no saved connection suggests
+        another.
+        """
         if self.config is not None or self.hint is not None:
             return False
         return self.bootstrap() in DEFAULT_ADDRESSES
@@ -134,7 +136,7 @@ def selected_profile() -> str | None:
 
 
 def _named_profile(name: str, given: Target) -> Target:
-    """--profile is an option, so it overrides all variables."""
+    """Returns the target for `--profile NAME`, which, as an option, overrides all environment variables."""
     if given.config is not None:
         raise ClientError("Give either --profile or --command-config: a profile is such a file")
     saved = _profile(name)

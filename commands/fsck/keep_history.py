@@ -30,7 +30,10 @@ _COMMAND: Final = "keep-history"
 def keep_history(
     side: Sequence[int], paths: Sequence[str], export_path: str | None, *, is_dry: bool, is_agreed: bool
 ) -> int:
-    """Returns the exit code."""
+    """Runs `barnabas keep-history` on one node's log directories, and returns the exit code.
+
+    `side` holds the ids of the nodes whose history is kept. `export_path` is the file given with --metadata.
+    """
     directories = without_repetition(paths)
     files = DiskFiles()
     try:

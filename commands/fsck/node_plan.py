@@ -57,8 +57,11 @@ def plan_node(
 
 
 def _node_of(metadata: SalvagedMetadata, directory: str, identities: Mapping[str, MetaProperties]) -> int | None:
-    """Returns the node that owns the directories: the broker that registered them, or else the node named in the
-    directory with the metadata log, or else in any other."""
+    """Returns the id of the node that owns the log directories, or None if it is unknown.
+
+    The sources are, in this order: the broker that registered the directories, the meta.properties beside the metadata
+    log, any other meta.properties, and the only node that the metadata knows.
+    """
     ids = {each.directory_id for each in identities.values()}
     brokers = metadata.image.cluster.brokers
     registered = [each.id for each in brokers.values() if not ids.isdisjoint(each.directories)]

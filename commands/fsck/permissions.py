@@ -41,20 +41,22 @@ _KNOWN: Final = frozenset(
         SEGMENT_MANIFEST,
     }
 )
-"""Any other file beside the logs is not the node's."""
+"""The files that a node keeps at the top of a log directory. Other files there are not checked."""
 
 
 class PermissionProblem(NamedTuple):
     path: str
     problem: str
     is_owned: bool
-    """Whether the directory's owner owns it, and so can change its mode."""
+    """Whether the file belongs to the owner of the log directory, who can then change its mode."""
     mode: int
-    """The required mode."""
+    """The mode that the file needs, so that its owner can read and write it."""
 
 
 def find_permission_problems(directory: str) -> Iterator[PermissionProblem]:
-    """Yields the files that the directory's owner cannot read and write. Root can access everything."""
+    """Yields the files that the log directory's owner cannot read and write. There are none if root owns the
+    directory.
+    """
     owner = os.stat(directory)
     if owner.st_uid == 0:
         return
@@ -110,7 +112,10 @@ def repair_permissions(directory: str) -> int:
 
 @contextmanager
 def _open_without_links(directory: str, path: str) -> Iterator[int]:
-    """The directory's owner may have replaced a part of the path with a link since it was listed."""
+    """Opens a path below `directory` without following symbolic links, and yields its descriptor.
+
+    The directory's owner may have replaced a part of the path with a link since it was listed.
+    """
     with ExitStack() as stack:
         descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
         stack.callback(os.close, descriptor)

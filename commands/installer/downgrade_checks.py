@@ -1,4 +1,6 @@
-"""This release's checks of an older one, which cannot know what it lacks: `PYTHON -I THIS_FILE PREFIX [--warn]`.
+"""Checks that an older release can replace this one, since the older one cannot know which features it lacks.
+
+Usage: `PYTHON -I THIS_FILE PREFIX [--warn]`.
 
 The older release's Python runs them, because this one may be broken. So the file imports only the standard library, and
 finds the settings by their text. `barnabas-rollback` contains it. Each package has it as `CHECKS_FILE`, and an older
@@ -29,12 +31,12 @@ UNCHECKED_LEVELS: Final = (
 )
 _NODE_FILES: Final = ("cluster.key", "server.properties", "node.env")
 _SECRET: Final = re.compile(r'barnabas[._]backup[._]secret\b|"backup_secret"\s*:\s*"', re.IGNORECASE)
-"""The setting, one of its variables, or the field of the cluster key."""
+"""Matches a configured backup secret: the setting, its environment variables, or the field in the cluster key."""
 _SIZE_MAX: Final = 1 << 20
 
 
 def check(prefix: Path, *, warns_of_levels: bool) -> None:
-    """Ends the process with a message if the running Python's release must not replace the one in `prefix`."""
+    """Exits with a message if the release whose Python runs this check cannot safely replace the one in `prefix`."""
     units = _find_units(prefix)
     if not _reads_encrypted_backup():
         for file in _list_settings_files(prefix, units):
@@ -85,7 +87,10 @@ def _list_settings_files(prefix: Path, units: dict[Path, str]) -> list[Path]:
 
 
 def _read_without_comments(file: Path) -> str:
-    """The names are ASCII, so without the zero bytes of UTF-16, any encoding will do."""
+    """Returns a settings file's text without comment lines, or an empty string if there is no such file.
+
+    Zero bytes are dropped, so that ASCII names are found in any encoding, including UTF-16.
+    """
     if not file.is_file():
         return ""
     with file.open("rb") as stream:

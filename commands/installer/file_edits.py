@@ -1,4 +1,4 @@
-"""Records and applies an upgrade's changes to generated files, key by key, so that going back keeps later changes."""
+"""Records and applies an upgrade's edits to generated files, key by key, so that a rollback keeps later changes."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def record_edit(file: Path, values: Mapping[str, str | None]) -> FileEdit:
 
 
 def apply_edit(edit: FileEdit) -> None:
-    """It can be repeated. The file keeps its owner and its mode."""
+    """Applies an upgrade's edit to its file, keeping the file's owner and mode. Applying it again changes nothing."""
     file = Path(edit.file)
     if not file.exists():
         return

@@ -1,4 +1,4 @@
-"""Compares two folders, and repairs one from the other while processes run from it. It follows no link inside them."""
+"""Compares two folders, and repairs one from the other while processes run from it. Symbolic links are not followed."""
 
 from __future__ import annotations
 
@@ -11,12 +11,13 @@ from pathlib import Path
 
 
 def list_differences(original: Path, copy: Path) -> Iterator[Path]:
-    """Yields the relative paths that the copy lacks or has otherwise, each folder before its contents."""
+    """Yields the relative paths that are missing or different in `copy`, each folder before its contents."""
     return (each for each in _list_paths(original) if not _is_equal(original / each, copy / each))
 
 
 def repair_copy(original: Path, copy: Path) -> None:
-    """Moves the files that differ into the copy, each with one rename. So no intact file is ever missing from it.
+    """Makes `copy` equal to `original` by moving the differing files over, one rename each, so no intact file is ever
+    missing.
 
     The original must be synced, and on the same file system.
     """
@@ -35,7 +36,7 @@ def repair_copy(original: Path, copy: Path) -> None:
 
 
 def _list_paths(folder: Path) -> list[Path]:
-    """The first one is the folder itself."""
+    """Returns the relative paths of everything in a folder, beginning with the folder itself."""
     paths = [Path()]
     for parent, folders, files in os.walk(folder):
         paths += [Path(parent, name).relative_to(folder) for name in (*folders, *files)]

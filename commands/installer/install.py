@@ -79,7 +79,10 @@ def _check_nothing_is_overwritten(releases: Releases, environment: Path | None) 
 
 
 def _run_downgrade_checks(releases: Releases) -> None:
-    """Only the installed release knows which of its features this one may lack. 0.5.0 has no checks."""
+    """Runs the installed release's downgrade checks against this release, and raises SetupError if they fail.
+
+    Only the installed release knows which of its features this one may lack. 0.5.0 has no checks.
+    """
     checks = releases.current / CHECKS_FILE
     if checks.exists():
         words = [sys.executable, "-I", str(checks), str(releases.prefix)]
@@ -109,7 +112,9 @@ def _check_program(program: Path, releases: Releases, node: LocalNode) -> None:
 
 
 def _plan_edits(releases: Releases, node: LocalNode) -> tuple[list[FileEdit], list[str]]:
-    """Returns the edits and their description. Units come first, because they may name the old program."""
+    """Returns the file edits of an upgrade, and lines that describe them. Units come first, as they may name the old
+    program.
+    """
     values: dict[Path, dict[str, str | None]] = {}
     description = []
     programs = [str(releases.command), str(releases.prefix.resolve() / "bin/barnabas"), str(LINK_FOLDER / "barnabas")]

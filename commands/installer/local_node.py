@@ -1,4 +1,4 @@
-"""The node and the watcher that systemd runs from an installation, and their cluster."""
+"""Controls this machine's node and watcher services during an upgrade, and queries their cluster."""
 
 from __future__ import annotations
 
@@ -30,7 +30,9 @@ _STOP_ADVICE: Final = "To accept an outage, first stop the node: sudo systemctl 
 
 
 class LocalNode:
-    """It locks the installation and the node's settings until the process ends."""
+    """The node that systemd runs on this machine. Creating it locks the installation and its settings until the process
+    ends.
+    """
 
     def __init__(self, releases: Releases) -> None:
         self.installation = Installation(str(SYSTEM_DIRECTORY))
@@ -39,7 +41,7 @@ class LocalNode:
             for unit, line in _read_command_lines().items()
             if releases.is_system or f"{releases.prefix}/" in line
         }
-        """The command line of each unit."""
+        """The ExecStart command line of each systemd unit that belongs to this installation."""
         if (releases.is_system or self.units) and os.geteuid() != 0:
             raise SetupError("this changes the machine's installation: run it with sudo")
         if releases.prefix.exists():
@@ -56,7 +58,10 @@ class LocalNode:
         return NodeSetup(Plan(), self.installation, read_spec(self.installation), self.installation.read_key_in_use())
 
     def plan_stop_check(self, plan: Plan, timeout_s: float) -> str | None:
-        """Plans the wait for `can-stop`. Returns the unavoidable outage, which the user has to confirm."""
+        """Adds a step to the plan that waits until the node can stop safely.
+
+        Returns a description of the unavoidable outage, if there is one, for the user to confirm.
+        """
         if not self.has_key:
             raise SetupError(
                 f"the node runs, and without {self.installation.key} from `barnabas init`, this command cannot ask its "
@@ -119,7 +124,10 @@ class LocalNode:
 
 
 def _read_command_lines() -> dict[str, str]:
-    """Reads the units and their drop-ins from disk, because an interrupted command may not have reloaded them."""
+    """Returns the ExecStart of the node's and the watcher's units.
+
+    Units and drop-ins are read from disk, because an interrupted command may not have reloaded them.
+    """
     lines = {}
     for unit in (NODE_UNIT, WATCH_UNIT):
         if SYSTEMD_MARKER.is_dir() and (UNIT_FOLDER / unit).is_file():
@@ -134,7 +142,9 @@ def _show(unit: str) -> dict[str, str]:
 
 
 def _read_state(unit: str) -> NodeState:
-    """Only the end of a stop shows whether it was part of a restart."""
+    """Returns a systemd unit's state, after waiting for a stop in progress, which may turn out to be part of a
+    restart.
+    """
     shown: dict[str, str] = {}
 
     def find_obstacle() -> str | None:
@@ -149,7 +159,9 @@ def _read_state(unit: str) -> NodeState:
 
 
 def _restart(unit: str) -> None:
-    """Waits until the old process has ended, so that nobody takes its responses for those of the new one."""
+    """Restarts a systemd unit, and waits until the old process has ended, so that it is not mistaken for the new
+    one.
+    """
     old = _show(unit)["InvocationID"]
     with suppress(SetupError):  # It fails for a unit that is not loaded.
         run_tool("systemctl", "reset-failed", unit)

@@ -1,4 +1,5 @@
-"""The folder in which releases lie side by side, normally /opt/barnabas. Each change is atomic, and can be repeated.
+"""Manages the installation folder, normally /opt/barnabas, that holds the releases. Each change is atomic and
+repeatable.
 
     releases/NAME/          a package's files
     releases/venv/          the way back to a virtual environment
@@ -36,11 +37,18 @@ LINK_FOLDER: Final = Path("/usr/local/bin")
 VENV_MARKER: Final = "pyvenv.cfg"
 EXECUTABLE: Final = 0o755
 _FIRST_WITH_LEVEL_WARNING: Final = "0.6.0"
-"""An earlier release goes back without a warning of unchecked feature levels, so the script prints it."""
+"""The first release whose rollback warns about unchecked feature levels. For earlier ones, the rollback script
+warns.
+"""
 _TEMPORARY: Final = ".barnabas-temporary"
-"""Only the holder of the prefix's lock uses this folder. The package's script knows both names."""
+"""The name of the installer's temporary folder, which only the holder of the installation's lock uses.
+
+The package's shell script knows this name and `_UNPACKED`.
+"""
 _UNPACKED: Final = ".barnabas-unpacked-"
-"""A package unpacks itself into a folder with this prefix and its process id, and keeps it open as descriptor 9."""
+"""The name prefix of the folder into which a package unpacks itself. The package's process id follows it, and that
+process keeps the folder open as descriptor 9.
+"""
 
 
 class Releases:
@@ -57,7 +65,9 @@ class Releases:
 
     @property
     def links(self) -> dict[Path, Path]:
-        """The links that put the commands on the path."""
+        """The symbolic links in /usr/local/bin, each with the command that it points to. Only the system installation
+        has any.
+        """
         commands = (self.rollback_command, self.command) if self.is_system else ()
         return {LINK_FOLDER / each.name: each for each in commands}
 
@@ -87,7 +97,9 @@ class Releases:
         return stored.resolve() == unpacked.resolve() or next(list_differences(unpacked, stored), None) is None
 
     def store(self, release: str, unpacked: Path) -> None:
-        """This process runs from `unpacked`, so the files get a second name instead of moving."""
+        """Stores an unpacked release under `releases/`. Files are hard-linked, not moved, because this process runs
+        from them.
+        """
         if found := find_node_folders(self.folder / release):
             raise SetupError(f"{found[0]} has a node's files, and is inside a damaged release: move it away first")
         temporary = self._clear_temporary()
@@ -95,7 +107,10 @@ class Releases:
         self._publish(temporary, release)
 
     def store_environment(self, environment: Path, code: Path) -> None:
-        """The environment's release may have no installer, so its Python gets a copy of this one's `code`."""
+        """Stores a virtual environment as the release `venv`, so that a rollback can return to it.
+
+        The environment's release may have no installer, so a copy of this release's `code` is stored with it.
+        """
         temporary = self._clear_temporary()
         shutil.copytree(code, temporary / "installer", ignore=shutil.ignore_patterns("__pycache__"))
         (temporary / "python").symlink_to(environment)
@@ -105,7 +120,11 @@ class Releases:
         self._publish(temporary, VENV)
 
     def _publish(self, temporary: Path, release: str) -> None:
-        """A release that exists may be the active one, or the way back. So it is repaired, and never removed."""
+        """Moves a prepared folder into place as a stored release.
+
+        If that release is already stored, it is repaired and never removed, because it may be active or needed for a
+        rollback.
+        """
         make_folder(self.folder, EXECUTABLE)
         run_tool("sync", "-f", str(temporary))
         target = self.folder / release
@@ -137,7 +156,10 @@ class Releases:
         self._put_on_path(self.rollback_command)
 
     def _format_downgrade_checks(self, previous: str) -> list[str]:
-        """The script contains their source, so it needs no file of this release."""
+        """Returns the lines of the rollback script that run the downgrade checks.
+
+        The lines contain the checks' source, so the script needs no file of this release.
+        """
         options = ["--warn"] if is_older(previous, _FIRST_WITH_LEVEL_WARNING) else []
         source = Path(downgrade_checks.__file__).read_text(encoding="utf-8")
         command = shlex.join([str(self.locate_python(previous)), "-I", "-c", source, str(self.prefix), *options])
@@ -175,7 +197,10 @@ class Releases:
                 self.remove(each)
 
     def remove(self, path: Path) -> None:
-        """It follows no link. A folder first loses its name, so that nobody takes a part of it for a release."""
+        """Deletes a file, link or folder, without following links.
+
+        A folder is renamed first, so that a half-deleted one is never mistaken for a release.
+        """
         if path.is_dir() and not path.is_symlink():
             try:
                 rename_durably(path, self._clear_temporary())
@@ -195,18 +220,23 @@ class Releases:
 
 
 def find_node_folders(folder: Path) -> list[Path]:
-    """`barnabas serve` puts its data into the working directory, which may have been one of the program's."""
+    """Returns the folders below `folder` that hold a node's data or cluster key, and so must not be deleted.
+
+    `barnabas serve` puts its data into the working directory, which may have been one of the program's folders.
+    """
     return [each.parent for name in ("meta.properties", "cluster.key") for each in folder.rglob(name)]
 
 
 def _is_held_by_package(unpacked: Path) -> bool:
-    """The process id alone may be another program's by now."""
+    """Whether the installer that unpacked this folder still runs. Its descriptor is checked, as process ids are
+    reused.
+    """
     descriptor = Path("/proc", unpacked.name.removeprefix(_UNPACKED), "fd", "9")
     return os.path.exists(descriptor) and descriptor.samefile(unpacked)
 
 
 def _write_if_changed(file: Path, content: bytes, mode: int) -> None:
-    """Repeating a finished command then works on a full disk."""
+    """Writes a file unless it already has this content, so that repeating a finished command works on a full disk."""
     if not (file.exists() and file.read_bytes() == content):
         write_file(file, content, mode)
 

@@ -18,7 +18,7 @@ from commands.setup.plan import SetupError
 from common.listing import some_of
 
 VENV: Final = "venv"
-"""The name of a virtual environment among the releases."""
+"""The release name that stands for an installation in a Python virtual environment."""
 NO_PREVIOUS_RELEASE: Final = (
     "this machine has no previous release to go back to. Run the older release's package instead. That of 0.5.0 needs "
     '`sudo barnabas uninstall` first, which keeps all data; see "Installing an older release" in run/upgrade.md'
@@ -39,21 +39,21 @@ class FileEdit(Struct, frozen=True):
         return FileEdit(self.file, self.new, self.old, self.new_header, self.old_header)
 
     def select_changes(self, present: Mapping[str, str]) -> dict[str, str | None]:
-        """A key that someone else has changed in the meantime stays."""
+        """Returns the new values to write, leaving out keys whose `present` value is no longer the edit's old value."""
         return {key: value for key, value in self.new.items() if present.get(key) == self.old[key]}
 
 
 class Phase(Enum):
     PREPARED = "prepared"
-    """Links, files and services are still those of the previous release."""
+    """The upgrade is recorded, but links, files and services are still those of the previous release."""
     SWITCHING = "switching"
-    """Each of them may be of either release."""
+    """The switch has begun: each link, file and service may belong to either release."""
     RESTARTED = "restarted"
     DONE = "done"
 
 
 class Upgrade(Struct, frozen=True):
-    """A machine's last upgrade, as it is stored."""
+    """The record of a machine's last upgrade, as stored in upgrade.json."""
 
     previous: str | None
     release: str
@@ -87,12 +87,18 @@ class Action(Enum):
     RESTART = auto()
     AWAIT_SYNC = auto()
     RESTART_WATCHER = auto()
-    """The watcher of 0.4.0 reports all that it finds at its start, so the node must be back by then."""
+    """Restarts the watcher. This follows the node's restart, because the watcher of 0.4.0 reports all it finds at
+    startup.
+    """
     FINISH = auto()
 
 
 def choose_installation(stored: Upgrade | None, active: str | None, release: str, edits: Sequence[FileEdit]) -> Upgrade:
-    """`active` is the release that the command runs now. `edits` are those that the files still lack."""
+    """Returns the upgrade or rollback to run, or to resume, in order to install `release`.
+
+    `stored` is the last recorded upgrade, and `active` the release that `barnabas` runs now. `edits` are the changes
+    that the generated files still lack.
+    """
     last = _unless_outdated(stored, active)
     if last is not None and release == last.previous:
         # After an older package, the newer one is an ordinary upgrade, which applies its defaults.
@@ -118,7 +124,10 @@ def choose_rollback(stored: Upgrade | None, active: str | None) -> Upgrade:
 
 
 def _unless_outdated(stored: Upgrade | None, active: str | None) -> Upgrade | None:
-    """Someone else may have replaced the command since, as pip does in a virtual environment."""
+    """Returns the stored upgrade record, or None if it does not match the active release.
+
+    Something else may have replaced the command since, as pip does in a virtual environment.
+    """
     if stored is None or stored.phase is Phase.SWITCHING:
         return stored
     expected = stored.previous if stored.phase is Phase.PREPARED else stored.target
@@ -126,7 +135,9 @@ def _unless_outdated(stored: Upgrade | None, active: str | None) -> Upgrade | No
 
 
 def is_older(release: str | None, other: str | None) -> bool:
-    """Builds of the same version have no order, and the version of a virtual environment is unknown."""
+    """Whether `release` has a lower version than `other`. False if a version is unknown, as for a virtual
+    environment.
+    """
     versions = _parse_version(release or ""), _parse_version(other or "")
     return all(versions) and versions[0] < versions[1]
 
@@ -151,14 +162,18 @@ def list_actions(phase: Phase, node: NodeState, *, has_key: bool) -> list[Action
 
 
 def classify_unit(active_state: str, sub_state: str) -> NodeState:
-    """A state that is not known here counts as serving, so that the node does not stop unchecked."""
+    """Maps systemd's unit states to a NodeState. An unknown state counts as serving, so that no node is stopped
+    unchecked.
+    """
     if active_state == "activating":
         return NodeState.FAILED if sub_state.startswith("auto-restart") else NodeState.STARTING
     return {"inactive": NodeState.STOPPED, "failed": NodeState.FAILED}.get(active_state, NodeState.SERVING)
 
 
 def describe_pause(node_id: int, voters: Collection[int], partitions: Iterable[PartitionState]) -> str | None:
-    """Returns the outage that stopping the node causes even in a healthy cluster, so that no waiting avoids it."""
+    """Describes the outage that stopping the node causes even in a healthy cluster, or returns None if there is
+    none.
+    """
     if is_needed_for_quorum(node_id, voters):
         return f"The cluster cannot serve without node {node_id}."
     topics = {each.topic for each in partitions if node_id in each.replicas and len(each.replicas) <= each.min_isr}
@@ -182,7 +197,7 @@ def describe_release(release: str) -> str:
 
 
 def find_python(command_line: str) -> str | None:
-    """Returns the Python of a unit that `init` has written in a virtual environment."""
+    """Returns the Python executable in a unit's command line, if `init` wrote that line for a virtual environment."""
     found = _PYTHON_COMMAND.search(command_line)
     return None if found is None else found[1].strip('"')
 

@@ -1,4 +1,4 @@
-"""Checks that this program can run a node on this machine. It has its own process, which a library may crash."""
+"""Checks that this release can run a node on this machine. The check has its own process, as a library may crash it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The steps from one release to another. An upgrade and a rollback share them."""
+"""Plans and runs the switch from one release to another, for both upgrades and rollbacks."""
 
 from __future__ import annotations
 
@@ -42,7 +42,10 @@ class Switch:
         self._upgrade = upgrade
 
     def run(self, plan: Plan, options: argparse.Namespace, file_changes: Sequence[str] = ()) -> None:
-        """`plan` has the steps that come first. `file_changes` describes an upgrade's edits."""
+        """Adds the remaining steps of the switch to `plan`, and executes the plan.
+
+        `plan` may already have steps, which run first. `file_changes` describes an upgrade's edits.
+        """
         upgrade = self._upgrade
         if upgrade.is_going_back:
             file_changes = [
@@ -82,12 +85,18 @@ class Switch:
         self._releases.write_upgrade(replace(self._upgrade, phase=phase))
 
     def _prepare(self) -> None:
-        """From now on, a rollback undoes this upgrade, and not the one before it."""
+        """Records the upgrade and writes its rollback script. From then on, a rollback undoes this upgrade, not the
+        last one.
+        """
         self._record(Phase.PREPARED)
         self._releases.write_rollback_command(self._upgrade)
 
     def _switch(self) -> None:
-        """The machine may reboot at any point, and the previous release must never start with the new files."""
+        """Activates the target release, and applies or undoes the edits to generated files.
+
+        The order matters: the machine may reboot at any point, and the previous release must never start with the new
+        files.
+        """
         upgrade = self._upgrade
         self._record(Phase.SWITCHING)
         self._releases.write_rollback_command(upgrade)

@@ -1,4 +1,4 @@
-"""`barnabas uninstall`: removes the services and the program. It deletes only paths that it knows as the program's."""
+"""`barnabas uninstall`: removes the services and the program. Only paths known to belong to the program are deleted."""
 
 from __future__ import annotations
 
@@ -63,7 +63,10 @@ def run(options: argparse.Namespace) -> None:
 
 
 def list_program_paths(releases: Releases) -> list[Path]:
-    """The paths that the command itself needs come last, so that it can be repeated after an interruption."""
+    """Returns the program's paths in the order of deletion.
+
+    The paths that `uninstall` itself needs come last, so that it can be repeated after an interruption.
+    """
     prefix = releases.prefix
     stored = releases.list_stored()
     active = [each for each in stored if each.name == releases.read_active()]
@@ -79,7 +82,9 @@ def list_program_paths(releases: Releases) -> list[Path]:
 
 
 def list_kept(installation: Installation) -> dict[str, str]:
-    """Returns the purpose of each path or URL. It works with settings that a node would reject."""
+    """Returns the paths and URLs that `uninstall` keeps, each with its purpose. Works even with invalid node
+    settings.
+    """
     settings = read_settings(installation.server_settings)
     names = ",".join(settings.get(key, "") for key in ("log.dirs", "log.dir", "metadata.log.dir"))
     folders = [installation.folder / each.strip() for each in names.split(",") if each.strip()]
@@ -106,7 +111,9 @@ def check_nothing_else_is_deleted(paths: Iterable[Path], kept: Mapping[str, str]
 
 
 def remove_program(releases: Releases, paths: Sequence[Path]) -> None:
-    """Afterwards this process cannot import anything."""
+    """Deletes the program's paths, and its folders if they are empty. Afterwards this process cannot import
+    anything.
+    """
     for each in paths:
         releases.remove(each)
     for folder in (releases.folder, releases.command.parent, releases.prefix):

@@ -27,7 +27,7 @@ OPTIONS: Final = Options(
 SETTINGS: Final = Settings(request_timeout_s=5.0)
 PAUSE_S: Final = 0.05
 _GONE: Final = {4: "LeaderAndIsr", 5: "StopReplica", 6: "UpdateMetadata", 7: "ControlledShutdown"}
-"""Removed APIs, which older clusters still list."""
+"""The names of APIs that Kafka has removed, by API key. Older clusters still list them."""
 
 
 def run(arguments: Sequence[str]) -> int:

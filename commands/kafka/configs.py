@@ -82,7 +82,7 @@ _KINDS: Final = {
     GROUPS: EntityKind(32, 8),
 }
 SCRAM: Final = "SCRAM-"
-"""The prefix of the keys that are user passwords."""
+"""The prefix of the config keys that hold a user's SCRAM password."""
 _WITH_QUOTAS: Final = (USERS, CLIENTS, IPS)
 _FLAGS: Final = {
     "topic": TOPICS,
@@ -247,12 +247,12 @@ def _alter(client: Client, kinds: Sequence[str], names: Sequence[str], options: 
 
 
 def listed_keys(text: str) -> list[str]:
-    """Parses `a,b`. Other separators are errors, since no key contains them."""
+    """Splits a list of config keys at commas. Semicolons and spaces separate too, since no key contains them."""
     return [key for key in re.split(r"[,;\s]+", text) if key]
 
 
 def listed_settings(text: str) -> dict[str, str]:
-    """Parses `a=1,b=[2,3]`. As in Kafka, a trailing comma is ignored."""
+    """Parses the value of --add-config, such as `a=1,b=[2,3]`. As in Kafka, a trailing comma is ignored."""
     if not text:
         return {}
     pairs = [re.split(rf"\s*=\s*{_OUTSIDE}", pair) for pair in re.split(f",{_OUTSIDE}", text.rstrip(", "))]

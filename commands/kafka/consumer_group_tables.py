@@ -124,7 +124,7 @@ def _state(group: Group, is_verbose: bool) -> list[str]:
 
 
 def assignment_text(partitions: Iterable[TopicPartition]) -> str | None:
-    """`a:0,1;b:2`."""
+    """Formats partitions as `a:0,1;b:2`, or returns None if there are none."""
     by_topic: dict[str, list[int]] = {}
     for topic, partition in sorted(partitions):
         by_topic.setdefault(topic, []).append(partition)

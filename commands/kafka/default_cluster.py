@@ -1,4 +1,4 @@
-"""Supplies the cluster to one of Kafka's tools whose command line says nothing about a connection.
+"""Adds the default cluster's connection options to a Kafka tool's command line that has none.
 
 Such a line is a usage error in Apache Kafka, so every working script keeps its meaning.
 """
@@ -19,11 +19,14 @@ _CONNECTION_OR_HELP: Final = re.compile(
     re.DOTALL,
 )
 _ABBREVIATED: Final = ("-b", "-C", "-c", "--b", "--co")
-"""The tools with subcommands also accept `-bHOST:PORT` and shortened options."""
+"""The prefixes of connection options in the tools with subcommands, which accept `-bHOST:PORT` and shortened names."""
 
 
 def with_default_cluster(name: str, arguments: Sequence[str]) -> tuple[Sequence[str], Target]:
-    """Returns the completed arguments, and the target that they got. Raises ClientError."""
+    """Returns a Kafka tool's arguments with the default cluster's options added if it names none, and the target used.
+
+    Raises ClientError if the saved connection is unusable.
+    """
     if name not in TOOL_NAMES or name in _WITHOUT_DEFAULT or any(_names_connection(name, word) for word in arguments):
         return arguments, Target()
     if not arguments and name != "kafka-broker-api-versions":

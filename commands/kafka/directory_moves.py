@@ -16,11 +16,11 @@ from protocol.ids import TopicPartition
 ANY: Final = "any"
 PAUSE_S: Final = 0.1
 Paths = dict[tuple[TopicPartition, int], str]
-"""A directory for each partition and broker."""
+"""A log directory path for each replica, keyed by (partition, broker id)."""
 
 
 def current_directories(client: Client, assignment: Mapping[TopicPartition, Collection[int]]) -> Paths:
-    """Omits the replicas of brokers that do not respond."""
+    """Returns the log directory of each replica. Replicas on brokers that do not respond are omitted."""
     brokers = set().union(*assignment.values()).intersection(client.retry(client.view).nodes)
     found, _ = describe_log_dirs(client, sorted(brokers), assignment.keys())
     return {(name, each.broker): each.path for each in found for name in each.sizes}
@@ -35,7 +35,9 @@ class DirectoryMoves:
         self._move(self._targets)
 
     def cancel(self) -> bool:
-        """Returns whether any move was in progress. A move to a replica's own directory cancels it."""
+        """Cancels the running moves by moving each replica to its current directory. Returns whether any was
+        running.
+        """
         current, future = self._observe()
         moving = {replica: current[replica] for replica in self._targets if replica in future and replica in current}
         self._move(moving)
@@ -61,7 +63,7 @@ class DirectoryMoves:
         return lines, not future.keys().isdisjoint(self._targets)
 
     def _observe(self) -> tuple[Paths, Paths]:
-        """Returns where the replicas are, and where copies of them are being made."""
+        """Returns the replicas' current log directories, and the directories to which they are being copied."""
         found, failures = describe_log_dirs(self._client, self.brokers, {name for name, _ in self._targets})
         for error in failures.values():
             raise error
@@ -71,7 +73,9 @@ class DirectoryMoves:
         )
 
     def _move(self, targets: Paths) -> None:
-        """A broker may not have a replica yet that has just been assigned to it, so this retries."""
+        """Starts moving replicas to the `targets` directories. Retries while a broker has not yet created a new
+        replica.
+        """
         deadline_s = time.monotonic() + self._timeout_s
         for broker in self.brokers:
             left = {name: path for (name, each), path in sorted(targets.items()) if each == broker}

@@ -160,8 +160,10 @@ class GroupTool(NamedTuple):
             raise ClientError(exception(error.code, str(error))) from error
 
     def delete(self, client: Client, groups: Collection[str], separator: str) -> list[str]:
-        """Returns the deleted groups. `separator` joins their names in the report. The share and streams tools skip
-        groups of other types."""
+        """Deletes groups, prints the result, and returns the deleted ones.
+
+        `separator` joins their names in the report. The share and streams tools skip groups of other types.
+        """
         own = groups if self.type == CONSUMER else {each.id for each in self.listed(client)}
         failed = {group: f"Group '{group}' is not a {self.type} group." for group in groups if group not in own}
         outcomes = client.map_outcomes(partial(delete_group, client), [each for each in groups if each in own])
@@ -184,7 +186,9 @@ class GroupTool(NamedTuple):
 
 
 def chosen(text: str | None, known: Sequence[str], what: str, which: str) -> list[str]:
-    """Returns the known names in a list, ignoring case."""
+    """Parses a comma-separated list of `known` names, ignoring case. `what` and `which` are words for the
+    UsageError.
+    """
     if text is None:
         return []
     by_name = {name.lower(): name for name in known}
@@ -195,7 +199,7 @@ def chosen(text: str | None, known: Sequence[str], what: str, which: str) -> lis
 
 
 def partitions_of(text: str) -> list[TopicPartition]:
-    """`topic:0,1`."""
+    """Parses `topic:0,1` into partitions. Raises UsageError for an invalid partition number."""
     topic, _, numbers = text.partition(":")
     partitions: list[TopicPartition] = []
     for number in numbers.split(","):

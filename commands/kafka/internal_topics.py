@@ -24,7 +24,9 @@ _ENDING: Final = re.compile(
 
 
 def of(client: Client, groups: Collection[str]) -> dict[str, list[str]]:
-    """Returns the existing ones of each group. A source topic that serves as a changelog is not among them."""
+    """Returns the existing internal topics of each streams group, except source topics that also serve as
+    changelogs.
+    """
 
     def find(group: str) -> list[str]:
         found = find_of_type(client, group, STREAMS)
@@ -37,7 +39,7 @@ def of(client: Client, groups: Collection[str]) -> dict[str, list[str]]:
 
 
 def inferred(group: str, topics: Iterable[str]) -> list[str]:
-    """Returns the topics with the names of a group's internal ones, and prints an error for each other one."""
+    """Returns the topics that are named like the group's internal topics, and prints an error for each other topic."""
     own = []
     for topic in dict.fromkeys(topics):
         if topic.startswith(f"{group}-") and _ENDING.search(topic):
@@ -51,7 +53,9 @@ def inferred(group: str, topics: Iterable[str]) -> list[str]:
 
 
 def delete(client: Client, topics: Mapping[str, Iterable[str]]) -> list[str]:
-    """Returns the groups whose topics are all deleted, and prints an error for each other topic."""
+    """Deletes the internal topics of groups, printing an error for each failure. Returns the groups without
+    failures.
+    """
     pairs = [(group, topic) for group, of_group in topics.items() for topic in of_group]
     failed = set()
     for (group, _), error in client.map_outcomes(lambda pair: delete_topics(client, [pair[1]]), pairs).items():

@@ -68,7 +68,7 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def _named_partitions(options: ParsedOptions) -> list[TopicPartition] | None:
-    """Returns None for all partitions."""
+    """Returns the partitions that the command line selects, or None for --all-topic-partitions."""
     if sum(map(options.has, _SELECTORS)) != 1:
         raise UsageError(f"One and only one of the following options is required: {', '.join(_SELECTORS)}")
     if options.has("topic"):

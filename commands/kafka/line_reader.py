@@ -12,10 +12,10 @@ from client.errors import ClientError
 from common.escaping import escape
 
 LINE_BYTES_MAX: Final = 1 << 27
-"""Far above any record size. Without a limit, input without line ends would be read entirely into memory."""
+"""The longest accepted input line, far above any record size. It keeps input without line ends from filling memory."""
 
 NULL_MARKER: Final = "null.marker"
-"""The property whose text stands for null in a field. Without it no field is null."""
+"""The name of the reader property whose value stands for null in the input. If it is not set, no field is null."""
 
 Headers = list[tuple[str, bytes | None]]
 

@@ -46,7 +46,7 @@ class ParsedOptions:
     def __init__(self, values: dict[str, list[str]], order: Sequence[str] = ()) -> None:
         self._values = values
         self.order = order
-        """The names of the options, as they were given."""
+        """The names of the given options, in command line order."""
 
     def has(self, name: str) -> bool:
         return name in self._values
@@ -75,7 +75,9 @@ class ParsedOptions:
 
 class Options:
     def __init__(self, command: str, about: str, options: Iterable[Option], later: str = "") -> None:
-        """`later` has the space-separated names of Kafka's options that are not supported."""
+        """Defines the options of one Kafka tool. `later` has the space-separated names of Kafka's unsupported
+        options.
+        """
         self._command = command
         self._about = about
         self._options = {option.name: option for option in options}

@@ -21,7 +21,7 @@ USERS, CLIENTS, IPS = "users", "clients", "ips"
 
 class _Kind(NamedTuple):
     type: str
-    """The type of an entity, as requests have it."""
+    """The entity type as it is spelled in quota requests, such as `client-id`."""
     shown: str
 
 
@@ -77,5 +77,5 @@ def _number(key: str, text: str) -> float:
 
 
 def _hash(entity: Mapping[str, str | None]) -> int:
-    """Mirrors ClientQuotaEntity.hashCode."""
+    """Returns Java's ClientQuotaEntity.hashCode, so that entities are printed in the same order as by Kafka's tool."""
     return 31 + sum(java_string_hash(kind) ^ java_string_hash(name or "") for kind, name in entity.items())

@@ -1,6 +1,6 @@
-"""`kafka-run-class`: a tool by the name of its Java class, as scripts call those that once had no script of their own.
+"""`kafka-run-class`: runs a Kafka tool by the name of its Java class.
 
-`kafka-run-class kafka.tools.GetOffsetShell ...` is the one that is called most.
+Scripts use it for tools that once had no script of their own, most often `kafka.tools.GetOffsetShell`.
 """
 
 from __future__ import annotations

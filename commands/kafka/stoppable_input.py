@@ -14,7 +14,9 @@ CHUNK_BYTES: Final = 1 << 16
 
 
 class StoppableInput:
-    """Handles the first SIGINT or SIGTERM of the process. A second one terminates it immediately."""
+    """Reads a file descriptor until its end, or until the first SIGINT or SIGTERM. A second signal terminates the
+    process.
+    """
 
     def __init__(self, descriptor: int) -> None:
         self.signal: int | None = None
@@ -58,7 +60,7 @@ class StoppableInput:
         return self._read.startswith(mark) and bool(self._take(len(mark)))
 
     def peek(self, size: int, /) -> bytes:
-        """Returns up to `size` bytes without consuming them. It waits only for the first."""
+        """Returns up to `size` bytes without consuming them. Blocks only until one byte is available."""
         if not self._read:
             self._read_more()
         return bytes(self._read[:size])

@@ -145,7 +145,7 @@ def _members(group: Group, is_verbose: bool) -> list[str]:
 
 
 def _tasks(tasks: Tasks, prefix: str) -> str:
-    """`ACTIVE: 0:[0,1]; 1:[0]; `."""
+    """Formats a streams member's tasks as Kafka's tool does: `ACTIVE: 0:[0,1]; 1:[0]; `."""
     text = ""
     for role, of_role in zip(("ACTIVE", "STANDBY", "WARMUP"), tasks, strict=True):
         text += f"{prefix}{role}: " if of_role else ""

@@ -13,7 +13,7 @@ _RULE: Final = re.compile(r"([^:,]*)(?::(?:(\d*)|(\d*)-(\d*)))?", re.ASCII)
 
 
 def topic_pattern(text: str) -> re.Pattern[str]:
-    """Returns a regular expression of whole names, in which commas stand for "or"."""
+    """Compiles a topic filter into a regular expression for whole names. A comma in the filter means "or"."""
     pattern = text.strip().replace(",", "|").replace(" ", "").strip("\"'")
     try:
         return re.compile(pattern)
@@ -22,7 +22,10 @@ def topic_pattern(text: str) -> re.Pattern[str]:
 
 
 def partition_rule(text: str) -> Callable[[TopicPartition], bool]:
-    """`topic`, `topic:1`, `topic:0-3` (without 3), `topic:5-`, `:0`, or several with commas between."""
+    """Parses --topic-partitions into a predicate on partitions.
+
+    The text is a comma-separated list of rules such as `topic`, `topic:1`, `topic:0-3` (without 3), `topic:5-` or `:0`.
+    """
     rules = [_rule(part) for part in text.split(",")]
     return lambda partition: any(rule(partition) for rule in rules)
 

@@ -13,7 +13,10 @@ _COMMANDS: Final = ("kafka-topics", "kafka-configs", "kafka-console-consumer", "
 
 @contextmanager
 def without_zookeeper(name: str, arguments: Sequence[str]) -> Iterator[Sequence[str]]:
-    """Yields the arguments with `--bootstrap-server` in place of that option. Raises ClientError."""
+    """Yields a tool's arguments with `--zookeeper` replaced by `--bootstrap-server` and the brokers registered there.
+
+    Raises ClientError if the lookup fails.
+    """
     options = [word.partition("=")[0].lstrip("-") if word.startswith("-") else "" for word in arguments]
     if name not in _COMMANDS or "zookeeper" not in options or "bootstrap-server" in options:
         yield arguments

@@ -1,4 +1,6 @@
-"""The commands about a node, one module each: `add` defines its arguments, and `run` returns its exit code.
+"""The commands that run or maintain one node, such as `serve` and `format`. Start with `serve.py`.
+
+Each command has a module in which `add` defines its arguments, and `run` returns its exit code.
 
 The top-level parser imports all of them, so each imports its dependencies only when it runs.
 """

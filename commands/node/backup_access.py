@@ -25,7 +25,10 @@ def add_key_option(parser: argparse.ArgumentParser) -> None:
 
 
 def find_secret(location: StoreLocation, key_file: Path | None, config: NodeConfig | None) -> BackupSecret | None:
-    """Takes the first of `--key`, the settings, the environment and this machine's key.
+    """Returns the secret of an encrypted backup, or None if none is configured.
+
+    The sources are, in this order: `--key`, the node's settings or else the environment, and this machine's cluster
+    key.
 
     Raises ClientError and StoreError.
     """
@@ -50,7 +53,10 @@ def find_secret(location: StoreLocation, key_file: Path | None, config: NodeConf
 
 
 def _find_own_secret(location: StoreLocation) -> BackupSecret | None:
-    """The cluster's own backup must be encrypted if its key says so. Another one may be from before the encryption."""
+    """Returns the backup secret in this machine's cluster key, if the backup at `location` needs it.
+
+    The cluster's own backup must be encrypted if the key has a secret. Any other backup may predate the encryption.
+    """
     from restore.store_access import open_retrying_backup
     from storage.backup.secret_check import BackupSecretError, check_secret
     from storage.remote.location import parse_url

@@ -1,4 +1,4 @@
-"""Keeps `format --standalone` from founding a second quorum of a cluster, as on a rebuilt first machine.
+"""Keeps `format --standalone` from starting a second quorum for a running cluster, as on a rebuilt first machine.
 
 Such a node elects itself, and its empty log could replace that of the other controllers.
 """

@@ -1,4 +1,4 @@
-"""`barnabas keep-history`: keeps one of a cluster's two histories."""
+"""`barnabas keep-history`: chooses which metadata history survives after nodes were reverted to disk snapshots."""
 
 from __future__ import annotations
 

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 START_ADVICE = "Start it with"
 COPY_PORT = 9192
-"""A copy often runs on a machine of the original, which has the default port."""
+"""The port suggested for a restored copy, which often runs on a machine where the original has the default port."""
 _HELP = """\
 Restores a node from the backup at URL into empty directories. The result is the cluster as it was at one instant, in
 Kafka's own format. The node's settings come from FILE, the environment, --data and --override, as for `barnabas serve`.
@@ -125,7 +125,7 @@ def parse_time(text: str) -> TypedTime:
 
 
 def say_time_zone(option: str, time: TypedTime) -> None:
-    """Points are shown in UTC, but a time without a zone is local."""
+    """Prints how a time typed without a zone was interpreted: it is local, whereas backup points are shown in UTC."""
     from datetime import datetime
 
     from common.times import time_text
@@ -265,7 +265,7 @@ def _load_configs(options: argparse.Namespace) -> list[NodeConfig]:
 
 
 def _has_default_address(options: argparse.Namespace, config: NodeConfig) -> bool:
-    """Such a node listens only on loopback, and takes --port."""
+    """Whether the node has the built-in listeners, in which case it listens only on loopback and accepts --port."""
     from config.checks import BUILT_IN
 
     sources = {config.sources.get(key, BUILT_IN) for key in ("listeners", "advertised.listeners")}

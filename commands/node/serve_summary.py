@@ -24,7 +24,7 @@ from config.single_node import is_single_node
 from storage.checkpoints import META_PROPERTIES
 
 _LOGGERS_OF_CHANGES: Final = ("restore.automatic", "broker.process.cluster_file")
-"""Their INFO lines stay, because they say what the start does to the user's data."""
+"""The loggers whose INFO lines are shown with the summary, because they say what the start does to the user's data."""
 
 
 def wants_summary(config: NodeConfig, options: argparse.Namespace, environ: Mapping[str, str]) -> bool:
@@ -65,7 +65,7 @@ def log_only_warnings() -> None:
 
 
 class Summary:
-    """Implements `broker.process.serve.Progress`."""
+    """Prints short messages as a node starts and stops. Implements `broker.process.serve.Progress`."""
 
     def __init__(self, config: NodeConfig) -> None:
         self._config = config

@@ -23,7 +23,7 @@ SHARE_ISOLATION: Final = "share.isolation.level"
 
 
 class AbortedWarning:
-    """For records that tell whether their batch is transactional."""
+    """Warns once per topic that the output may contain aborted records, when it sees a transactional batch."""
 
     remedy = "--read-committed leaves them out"
 
@@ -41,7 +41,7 @@ class AbortedWarning:
 
 
 class QueueAbortedWarning(AbortedWarning):
-    """For a share group, whose isolation is its own setting."""
+    """Warns about aborted records in a share group's output, unless its share.isolation.level is read_committed."""
 
     def __init__(self, client: Client, group: str) -> None:
         super().__init__()
@@ -62,7 +62,9 @@ class QueueAbortedWarning(AbortedWarning):
 
 
 class GroupAbortedWarning(AbortedWarning):
-    """For librdkafka's messages, which hide their batches. It fetches a few offsets again, with read_committed.
+    """Warns about aborted records in a consumer group's output.
+
+    librdkafka's messages do not reveal their batches, so a few offsets are fetched again with read_committed.
 
     The transaction of a printed record ends with a marker. Either that marker is a gap between the printed offsets, or
     the transaction spans the last of them. So the gaps and the last offsets reveal every aborted record.

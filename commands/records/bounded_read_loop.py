@@ -26,7 +26,7 @@ DISCOVERY_INTERVAL_S: Final = 10.0
 
 
 class Bounds(NamedTuple):
-    """Where reading ends."""
+    """The offsets or the time at which reading each partition ends."""
 
     offsets: Mapping[TopicPartition, int] = {}
     """The exclusive end offsets."""
@@ -36,7 +36,9 @@ class Bounds(NamedTuple):
     """The partitions in which an open transaction hid offsets before the end from a read_committed consumer."""
     times: TimeRange | None = None
     find_later: Callable[[], Bounds] | None = None
-    """If `times` ends in the future: returns the ends of the logs, once that time has come."""
+    """Returns the bounds with the logs' end offsets. Set if `times` ends in the future, and called once that time has
+    come.
+    """
 
     @property
     def are_there(self) -> bool:
@@ -78,7 +80,9 @@ class BoundedReadLoop(ReadLoop):
         client: Client | None = None,
         since_ms: int | None = None,
     ) -> None:
-        """Without `starts`, the group assigns the partitions. With `starts`, `client` reads them directly."""
+        """Starts consuming. Without `starts`, the group assigns partitions; otherwise `client` reads from those
+        offsets.
+        """
         assert (starts is None) is (client is None)
         settings = {**settings, "enable.partition.eof": bounds.are_there, "topic.blacklist": selection.passed_over}
         super().__init__(settings, maximum, client=client)
@@ -90,7 +94,7 @@ class BoundedReadLoop(ReadLoop):
         self._at_end: Offsets = {}
         """The positions of the partitions that were at their end in the last fetch."""
         self._assigned: set[TopicPartition] | None = None
-        """None if it must be queried."""
+        """The partitions currently assigned, or None if the consumer must be asked for them again."""
         self._looks_next_s = time.monotonic() + DISCOVERY_INTERVAL_S
         self._has_group = starts is None
         self.is_partial = False

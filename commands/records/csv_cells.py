@@ -16,14 +16,16 @@ from schemas import InvalidValueError, json_values
 from schemas.field_types import CONTAINERS, FRACTIONS, INTEGERS, TIMES, FieldType, Kind
 
 OMITTED: Final[Any] = object()
-"""The field gets its default."""
+"""The sentinel for a cell whose field is left out of the record, and so gets its default."""
 NUMBERS: Final = INTEGERS | FRACTIONS
 
 NULL_MARKERS: Final = ("NULL", "\\N", "NA", "null")
-"""Databases and R write these for null."""
+"""The cell texts that databases and R write for null."""
 _JSON_MESSAGES: Final = ("google.protobuf.Struct", "google.protobuf.ListValue", "google.protobuf.Any")
 _R_POWER_OF_TEN: Final = re.compile(r"-?[1-9]e\+\d\d", re.ASCII)
-"""R writes 100000 as 1e+05, if that is exact. Spreadsheets round, and write a capital E."""
+"""Matches exact numbers as R writes them, such as 1e+05 for 100000. Spreadsheets round instead, and write a capital
+E.
+"""
 
 _BOOLEANS: Final = {
     **dict.fromkeys(("true", "t", "yes", "y", "1"), True),
@@ -44,7 +46,7 @@ _NUMBER_FORMS: Final = {
     )
     for mark, other in (".,", ",.")
 }
-"""By decimal mark: a number, with or without a separator of thousands."""
+"""The pattern of a number, with or without thousands separators, for each decimal mark."""
 _JSON_NUMBER: Final = re.compile(r"-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][-+]?\d+)?", re.ASCII)
 _YEAR_FIRST: Final = re.compile(r"(\d{4})(?:[-/.](\d\d?)[-/.](\d\d?)|(\d\d)(\d\d))(?:[T ]+(.+))?", re.ASCII)
 _YEAR_LAST: Final = re.compile(r"(\d\d?)([-/.])(\d\d?)\2(\d{4})(?:,?[T ]+(.+))?", re.ASCII)
@@ -54,15 +56,17 @@ _CLOCK: Final = re.compile(
 _RFC_3339: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[-+]\d\d:\d\d)", re.ASCII)
 _RFC_3339_TIME: Final = re.compile(r"\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[-+]\d\d:\d\d)", re.ASCII)
 _PLAUSIBLE_S: Final = range(315_532_800, 7_258_118_400)
-"""The years 1980 to 2199. A number in another unit than the schema's lies outside them."""
+"""The Unix times of the years 1980 to 2199. A timestamp in another unit than the schema's falls outside this range."""
 
 
 class CellError(ValueError):
-    """A cell does not fit its type, or is ambiguous. The message continues a sentence about the cell."""
+    """Raised for a CSV cell that does not fit its type, or is ambiguous. The message is worded to follow the cell's
+    text.
+    """
 
 
 class Convention:
-    """One of two ways to write numbers or dates, which holds for a whole file."""
+    """Tracks which of two notations, such as decimal point or comma, a CSV file uses for its numbers or its dates."""
 
     def __init__(self, chosen: str | None, readings: Callable[[str], dict[str, Any]], advice: str) -> None:
         self._chosen = chosen
@@ -70,7 +74,10 @@ class Convention:
         self._advice = advice
 
     def read(self, text: str, later_cells: Callable[[], Iterable[str]], default: str | None = None) -> Any:
-        """Returns None if the text has no reading. Raises CellError."""
+        """Parses a cell in the file's notation, which `later_cells` or `default` decides if it is still unknown.
+
+        Returns None if the text fits no notation. Raises CellError if it is ambiguous, or uses the other notation.
+        """
         found = self._readings(text)
         if len(set(found.values())) == 1 and len(found) > 1:
             return next(iter(found.values()))
@@ -97,7 +104,11 @@ class CellParser:
         date_order: str | None = None,
         zone: tzinfo | None = None,
     ) -> None:
-        """`later_cells` returns the cells of these kinds in the current row and the next ones."""
+        """Creates a parser for one CSV file's cells.
+
+        `later_cells` returns the cells of the given kinds in the current and following rows, to resolve ambiguous
+        notations.
+        """
         self._later_cells = later_cells
         self._delimiter = delimiter
         self._numbers = Convention(decimal_mark, _number_readings, "give `--decimal-mark .` or `--decimal-mark ,`")
@@ -105,7 +116,9 @@ class CellParser:
         self._zone = zone
 
     def parse(self, cell: str, type_: FieldType) -> Any:
-        """Raises CellError."""
+        """Converts a CSV cell to a JSON value of the given type. Raises CellError if it does not fit or is
+        ambiguous.
+        """
         kind, text = type_.kind, cell.strip()
         is_text = takes_any_text(type_)
         if not (cell if is_text else text):
@@ -265,7 +278,9 @@ def _date(year: str, month: str, day: str) -> date | None:
 
 
 def _clock(text: str) -> tuple[time, str]:
-    """Returns a time in whole seconds, and the digits after them, which may be more than Python's classes hold."""
+    """Parses a time of day. Returns the whole seconds, and separately the fraction's digits, which may exceed
+    microseconds.
+    """
     found = _CLOCK.fullmatch(text)
     try:
         if found is None or (found[5] and not 1 <= int(found[1]) <= 12):

@@ -1,4 +1,6 @@
-"""Warns of what `produce -f csv` would change in the rows that `consume -f csv` writes, once for each kind of change.
+"""Warns about data that would change if the output of `consume -f csv` were written back with `produce -f csv`.
+
+Each kind of change is reported once.
 
 A cell has no type, and an empty one may be null, an empty string or a missing field. So each doubtful cell is read
 back by the parser of `produce`, and compared with its value.
@@ -37,7 +39,9 @@ class ChangeDetector:
     def check_record(
         self, record: ConsumerRecord, fields: Mapping[str, msgspec.Raw] | None, cells: Mapping[str, str]
     ) -> None:
-        """`cells` has the cells of the value only."""
+        """Warns about parts of a record that its CSV row does not preserve. `cells` holds only the cells of the
+        value.
+        """
         if record.value is None:
             self._has_tombstones = True
             self._warn("tombstone", "A tombstone has empty cells, which `produce -f csv` reads as one only with -Z")
@@ -57,7 +61,7 @@ class ChangeDetector:
                 self._check_cell(name, bytes(fields[name]), cells[name], type_)
 
     def check_missing_fields(self, columns: Collection[str]) -> None:
-        """Takes the columns of fields. A record that lacks one of them has an empty cell there."""
+        """Warns if a record lacks a field in `columns`, and its empty cell would be read back as something else."""
         for type_, common in self._common_fields.values():
             for name in (each for each in columns if each not in common):
                 field = _find_field(type_, name)
@@ -119,7 +123,10 @@ def _find_field(record: FieldType | None, name: str) -> FieldType | None:
 
 
 def _is_certain(raw: bytes, cell: str, field: FieldType) -> bool:
-    """The fast path: text in a string field, and the types that only Avro and Protobuf have, which are validated."""
+    """Whether a cell is sure to be read back unchanged, so that it need not be parsed.
+
+    This holds for text in a string field, for containers, and for the validated types that only Avro and Protobuf have.
+    """
     if not cell:
         return False
     if field.kind in (Kind.STRING, Kind.BYTES):

@@ -42,7 +42,7 @@ class _Column(NamedTuple):
     place: int
     name: str
     path: tuple[str, ...]
-    """It is empty if the cell is the whole key or value."""
+    """The path of the field that this column fills. Empty if the cell is the whole key or value."""
     type: FieldType
 
 
@@ -50,7 +50,10 @@ class CsvReader:
     def __init__(
         self, lines: Iterable[bytes], options: argparse.Namespace, key: FieldType | None, value: FieldType | None
     ) -> None:
-        """`key` and `value` are the types of the schemas, if there are any. Raises ClientError."""
+        """Reads the CSV header, and maps its columns to fields. Raises ClientError if they do not match.
+
+        `key` and `value` are the types of the schemas, or None without a schema.
+        """
         self._table = table = CsvTable(
             lines,
             options.delimiter,
@@ -66,7 +69,7 @@ class CsvReader:
         self._nulls = frozenset(options.null or ())
         self._row = Row(0, [])
         self._null_places: set[int] = set()
-        """The cells of the row that `--null` names. They are empty in `_row`."""
+        """The positions of the current row's cells that match `--null`. These cells are empty in `_row`."""
         self._may_warn_of_tombstones = KEY in table.names and not options.tombstones
         self._parser = CellParser(
             self._later_cells,
@@ -130,7 +133,9 @@ class CsvReader:
         return json_values.dump(None if value is OMITTED else value)
 
     def _parse_whole(self, column: _Column) -> Any:
-        """`consume` writes a key or a value that has a schema as JSON, so a string has quotes."""
+        """Parses a cell that holds a whole key or value with a schema. `consume` writes these as JSON, so strings have
+        quotes.
+        """
         cell = self._row.cells[column.place]
         is_json = cell.startswith('"') or (cell == "null" and column.type.is_nullable) or column.type.kind is Kind.ANY
         if column.name in (KEY, VALUE) and is_json:

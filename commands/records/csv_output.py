@@ -28,7 +28,7 @@ from common.times import time_text
 KEY: Final = "kafka_key"
 VALUE: Final = "kafka_value"
 COLUMNS_MAX: Final = 16_384
-"""As many as a spreadsheet has."""
+"""The most columns that CSV output may have, which is the limit of a spreadsheet."""
 _FIELDS: Final = msgspec.json.Decoder(dict[str, msgspec.Raw])
 
 
@@ -65,7 +65,9 @@ class CsvPrinter:
         is_deferred: bool = False,
         escapes_formulas: bool = False,
     ) -> None:
-        """With `is_safe`, control characters are escaped for a terminal. With `is_deferred`, rows wait for `finish`."""
+        """Creates a CSV printer. With `is_safe`, control characters are escaped. With `is_deferred`, rows wait for
+        `finish`.
+        """
         self._columns = dict.fromkeys(columns)
         self._are_chosen = bool(columns)
         self._delimiter = delimiter
@@ -84,7 +86,9 @@ class CsvPrinter:
         return self._line(self._columns).removesuffix("\n") if self._are_chosen else None
 
     def __call__(self, records: Records) -> bytes:
-        """Raises ClientError."""
+        """Returns the records as CSV lines, or nothing if rows are deferred. Raises ClientError if one cannot be
+        printed.
+        """
         has_header = bool(self._columns) and self._deferred is None
         rows = []
         for record in records:
@@ -157,7 +161,7 @@ class CsvPrinter:
 
 
 def _fields_of(value: bytes | None) -> dict[str, msgspec.Raw] | None:
-    """Returns None unless the value is a JSON object whose fields can be columns."""
+    """Returns the top-level fields of a JSON value, or None unless it is an object whose field names can be columns."""
     try:
         fields = _FIELDS.decode(value.decode()) if value and value.lstrip().startswith(b"{") else None
     except (msgspec.DecodeError, UnicodeError, RecursionError):
@@ -166,7 +170,7 @@ def _fields_of(value: bytes | None) -> dict[str, msgspec.Raw] | None:
 
 
 def _find_field(fields: dict[str, msgspec.Raw] | None, name: str) -> bytes:
-    """Returns nothing if the field is missing."""
+    """Returns the raw JSON of a field such as `price` or `address.city`, or empty bytes if it is missing."""
     while fields and name not in fields and "." in name:
         outer, _, name = name.partition(".")
         fields = _fields_of(bytes(fields.get(outer, b"")))

@@ -15,7 +15,7 @@ from commands.records.scanner import RECORD_BYTES_MAX, TruncatedInputError
 DELIMITERS: Final = ",;\t|"
 LOOK_AHEAD_ROWS: Final = 1000
 _NAMED_DELIMITER: Final = re.compile(r'"?sep=(.)"?\s*', re.IGNORECASE)
-"""Excel's first line that names the delimiter."""
+"""Matches the first line with which Excel declares the delimiter, such as `sep=;`."""
 _DATA: Final = re.compile(r"[-+]?\d[\d.,/:\sTZ+-]*", re.ASCII)
 _JSON: Final = re.compile(r'[\s\[]*[{\[]\s*(?:"|$)')
 _YEAR: Final = re.compile(r"(?:1[89]|2[01])\d\d", re.ASCII)
@@ -79,7 +79,7 @@ class CsvTable:
         self._check_header(is_certain=has_header or bool(columns))
 
     def __iter__(self) -> Iterator[Row]:
-        """Yields rows with a cell for each name. Raises ClientError."""
+        """Yields the data rows, each with a cell for every named column. Raises ClientError for a malformed row."""
         has_header, is_first = bool(self._header.line), True
         while row := (self._ahead.popleft() if self._ahead else next(self._rows, None)):
             # Files that were joined repeat their header. In a single column, a value may well equal the name.
@@ -166,7 +166,7 @@ class CsvTable:
 
 
 def _texts(lines: Iterable[bytes]) -> Iterator[str]:
-    """Classic Mac OS ends lines with a carriage return alone."""
+    """Decodes lines as UTF-8, and also splits at a lone carriage return, the line end of classic Mac OS."""
     for number, line in enumerate(chain.from_iterable(each.splitlines(keepends=True) for each in lines), 1):
         try:
             yield line.decode()

@@ -26,14 +26,15 @@ if TYPE_CHECKING:
 TIMEOUT_S: Final = 5.0
 WARNINGS_MAX: Final = 10
 _WITHOUT_DIGITS: Final = str.maketrans("", "", "0123456789")
-"""Causes that differ only in their numbers are of one kind."""
+"""A translation table that removes digits, so that errors that differ only in numbers get a single warning."""
 
 
 class RecordDecoder:
-    """Data that cannot be decoded stays as it is, and gets a warning with the cause."""
+    """Decodes consumed keys, values and headers for printing. Undecodable data stays as it is, with a warning."""
 
     def __init__(self, options: argparse.Namespace, *, uses_schemas: bool, is_copy: bool, quotes_text: bool) -> None:
-        """Raises ClientError if `--decode` is given and no registry is known.
+        """Creates a decoder for the command's options. Raises ClientError if `--decode` is given and no registry is
+        known.
 
         With `is_copy`, a value names its Protobuf message. With `quotes_text`, a format's text becomes a JSON string.
         """

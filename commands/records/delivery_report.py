@@ -26,11 +26,11 @@ class DeliveryReport:
     def __init__(self) -> None:
         self.failed = 0
         self.cause = ""
-        """Why the first of them was not written."""
+        """The reason why the first failed record was not written."""
         self._written: dict[TopicPartition, tuple[int, int | None, int | None]] = {}
 
     def count(self, error: Any, message: Any) -> None:
-        """librdkafka's delivery callback."""
+        """Counts one written or failed record. This is librdkafka's delivery callback."""
         if error is not None:
             self.failed += 1
             self.cause = self.cause or _cause(error, message)

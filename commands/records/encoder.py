@@ -26,14 +26,16 @@ from schemas.field_types import FieldType, Kind
 
 
 class PartEncoder(NamedTuple):
-    """Encodes keys, or values."""
+    """Encodes either the keys or the values of records with one schema."""
 
     serde: Serde
     target: Target
     part: str
 
     def value_type(self) -> FieldType:
-        """Raises ClientError."""
+        """Returns the type that the target schema describes. Raises ClientError if the schema or its message is not
+        found.
+        """
         try:
             return self.serde.registry.schema(self.target.schema_id, self.target.subject).value_type(
                 self.target.message
@@ -42,7 +44,11 @@ class PartEncoder(NamedTuple):
             raise ClientError(str(error)) from None
 
     def find_changed_branch(self, origin: str) -> tuple[str, str] | None:
-        """Compares the target with the versions of its own subject, and of that of the copied topic."""
+        """Finds a union branch that would change when records copied from the topic `origin` are encoded again.
+
+        Returns the old and the new branch, or None. All versions of the target's subject and of `origin`'s subject are
+        checked.
+        """
         registry, target = self.serde.registry, self.value_type()
         if not any(find_unions(target)):
             return None
@@ -77,7 +83,11 @@ class RecordEncoder:
             self.value = _encoder(options, registry, "value", *value) if any(value) or options.encode else None
 
     def encoded(self, records: Iterable[ProducerRecord]) -> Iterator[ProducerRecord]:
-        """Skips blank lines and keeps nulls. Raises ClientError at the first record that does not match its schema."""
+        """Yields the records with keys and values encoded by their schemas. Blank lines are skipped, and nulls are
+        kept.
+
+        Raises ClientError at the first record that does not match its schema.
+        """
         for number, record in enumerate(records, 1):
             if number == 1 and record.topic is not None:
                 self._warn_about_copy(record.topic)
@@ -96,7 +106,10 @@ class RecordEncoder:
             yield record._replace(key=key, value=value, headers=list(headers))
 
     def _warn_about_copy(self, origin: str) -> None:
-        """A decoded record names its branch only if that is ambiguous in its own version of the schema."""
+        """Warns if encoding records copied from the topic `origin` may change their union branches.
+
+        A decoded record names its branch only if the branch is ambiguous in the record's own version of the schema.
+        """
         for part in filter(None, (self.key, self.value)):
             if pair := part.find_changed_branch(origin):
                 warn(

@@ -12,7 +12,7 @@ class ExpiryWarning:
     def __init__(self, settings: TopicSettings) -> None:
         self._settings = settings
         self._oldest_kept_ms: dict[str, float] = {}
-        """For each topic; 0 if it needs no warning, or has had it."""
+        """The oldest timestamp that each topic retains, or 0 if the topic needs no warning or has already had it."""
 
     def check(self, topic: str, timestamp_ms: int) -> None:
         if topic not in self._oldest_kept_ms:

@@ -24,7 +24,9 @@ class FormulaGuard:
         self._has_warned = False
 
     def check(self, cell: str) -> str:
-        """Returns the cell as it is written."""
+        """Returns a CSV cell, escaped if it is a formula and --escape-formulas is given. Otherwise the first formula
+        warns.
+        """
         if self._escapes:
             return escape_formula(cell)
         if not self._has_warned and is_formula(cell):

@@ -20,7 +20,7 @@ _FIELDS: Final = msgspec.json.Decoder(dict[str, msgspec.Raw])
 
 
 class JsonValues:
-    """Iterates over the values, each with the number of its first line. The first line decides on the layout."""
+    """Iterates over the JSON values in a text, each with its line number. The first line determines the layout."""
 
     def __init__(self, lines: Iterable[bytes]) -> None:
         self._lines = ((number, line) for number, line in enumerate(lines, 1) if line.strip())
@@ -47,7 +47,9 @@ def is_json(text: bytes) -> bool:
 
 
 def _split(lines: Iterable[tuple[int, bytes]], *, is_array: bool) -> Iterator[tuple[int, bytes]]:
-    """Finds the ends of values. The caller's parser checks their content."""
+    """Splits lines into top-level JSON values or array elements, each with its line number. The content is not
+    validated.
+    """
     held, first, depth = bytearray(), 0, 0
     expected = "[" if is_array else "a value"
     for number, line in lines:
@@ -81,7 +83,7 @@ _AFTER_SIGN: Final = {
     (", or ]", b","): "a value or ]",
     (", or ]", b"]"): "the end",
 }
-"""The states between the elements of an array, by state and token."""
+"""The next state of the parser between an array's elements, by current state and token."""
 
 
 def value_records(lines: Iterable[bytes], key_field: str | None) -> Iterator[ProducerRecord]:
@@ -90,7 +92,10 @@ def value_records(lines: Iterable[bytes], key_field: str | None) -> Iterator[Pro
 
 
 def whole_records(lines: Iterable[bytes]) -> Iterator[ProducerRecord]:
-    """Yields records as `consume` prints them. An array of anything else holds values. Raises ClientError."""
+    """Parses the JSON records that `consume` prints. In an array of other JSON, each element becomes a record's value.
+
+    Raises ClientError for malformed input.
+    """
     values, has_records = JsonValues(lines), None
     for number, text in values:
         if has_records is None:

@@ -1,4 +1,4 @@
-"""Warns when `produce` writes a key in other bytes than the topic's applications do.
+"""Warns when `produce` serializes a key differently from the keys that the topic already has.
 
 Partitioners and compaction compare bytes. So a plain key differs from the same key with a schema, and that differs from
 the key with another schema id. The registry and a few stored keys show which form a topic has.
@@ -35,17 +35,17 @@ if TYPE_CHECKING:
     from client.schemas.serde import Serde
 
 REGISTRY_TIMEOUT_S: Final = 10.0
-"""A node may have to start its registry first."""
+"""The timeout of schema registry requests. It allows for a node that has to start its registry first."""
 READ_TIMEOUT_S: Final = 3.0
 PARTITIONS_READ: Final = 3
 OFFSETS_READ: Final = 20
 
 
 class _KeyForm(NamedTuple):
-    """How a key names its schema."""
+    """The way a serialized key identifies its schema: by an id in its bytes, or by a record header."""
 
     schema_id: int | None
-    """None if a header names it, so that the key's bytes have no id."""
+    """The schema id in the key's bytes, or None if a record header identifies the schema."""
 
     @classmethod
     def of(cls, record: Record | ProducerRecord) -> _KeyForm:
@@ -58,7 +58,9 @@ class _KeyForm(NamedTuple):
 
 
 class KeyWarning:
-    """It checks one key of each topic. A failure of the check never stops a write."""
+    """Compares one produced key per topic with the topic's stored keys, and warns of a mismatch. Never stops a
+    write.
+    """
 
     def __init__(self, client: Client, options: argparse.Namespace, partitioner: str) -> None:
         self._partitions_like_java = partitioner.startswith("murmur2")
@@ -70,7 +72,7 @@ class KeyWarning:
         self._decoder = LenientDecoder(self._open_serde)
         self._checked: set[str] = set()
         self._outage: RegistryUnavailableError | None = None
-        """A registry that does not respond delays only the first topic."""
+        """The error of an unavailable registry. It is remembered, so that the outage delays only the first topic."""
 
     def check(self, topic: str, partition_count: int, record: ProducerRecord) -> None:
         self._check_form(topic, record)
@@ -80,7 +82,7 @@ class KeyWarning:
             self._check_partitioner(topic, partition_count)
 
     def _check_partitioner(self, topic: str, count: int) -> None:
-        """librdkafka hashes keys with CRC32 by default, and Java with murmur2."""
+        """Warns if the topic's keys seem partitioned by CRC32, librdkafka's default, rather than by Java's murmur2."""
         stored = {(number, each.key) for number, each in self._sample(topic, LATEST) if each.key and each.value}
         like_java = sum(partition_for_key(key, count) == number for number, key in stored)
         like_librdkafka = sum(zlib.crc32(key) % count == number for number, key in stored)
@@ -108,7 +110,9 @@ class KeyWarning:
         self._checked.add(topic)
 
     def _check_plain_key(self, keys: Source, key: bytes, origin: str | None) -> None:
-        """`origin` is the topic of which the record is a copy."""
+        """Warns if a key without a schema is written to a topic whose keys have one. `origin` is a copied record's
+        topic.
+        """
         stored = self._read_keyed_records(keys.topic, LATEST)
         typed = next((each for each in reversed(stored) if names_schema(each.key, each.headers, "key")), None)
         form = None if typed is None else _KeyForm.of(typed)
@@ -135,7 +139,10 @@ class KeyWarning:
                     _warn_of_plain_key(original, "have", f"--key-subject {original.subject}")
 
     def _check_key_with_header(self, keys: Source, record: ProducerRecord) -> None:
-        """A decoded copy has the JSON of a key, and still the header of its stored form."""
+        """Warns if a header names a schema that the key's bytes do not match.
+
+        This happens with a decoded copy, which has the key as JSON but still has the original header.
+        """
         error = self._find_error(keys, record)
         if error is not None and not isinstance(error, UnknownSchemaError):
             warn(f"a header names the schema of a key, but {error}. To encode keys, add --key-subject {keys.subject}")
@@ -158,7 +165,10 @@ class KeyWarning:
 
     @cached_property
     def _may_have_registry(self) -> bool:
-        """A request to the default port would start the registry of a node that has never used it."""
+        """Whether a schema registry is configured, or the cluster has a schemas topic.
+
+        Simply trying the default port would start the registry of a node that has never used it.
+        """
         return named_url(self._options) is not None or SCHEMAS_TOPIC in topic_names(self._client)
 
     def _open_serde(self) -> Serde:
@@ -167,7 +177,9 @@ class KeyWarning:
         return Serde(registry_of(self._options, REGISTRY_TIMEOUT_S))
 
     def _find_latest_id(self, subject: str) -> int | None:
-        """Raises ClientError."""
+        """Returns the id of a subject's latest schema, or None if there is no such subject. Raises ClientError on
+        failure.
+        """
         if self._outage is not None:
             raise self._outage
         try:
@@ -185,7 +197,9 @@ class KeyWarning:
         return [record for _, record in self._sample(topic, place)]
 
     def _sample(self, topic: str, place: int) -> list[tuple[int, Record]]:
-        """Returns partitions and records from the start or the end of a few partitions, if the user may read them."""
+        """Returns (partition, record) pairs with keys from the start or end of a few partitions, if the user may read
+        them.
+        """
         client = self._client
         found: list[tuple[int, Record]] = []
         with suppress(ClientError), client.timeout(READ_TIMEOUT_S):

@@ -26,13 +26,13 @@ from protocol.records.batch import CURRENT_MAGIC
 from protocol.records.fetched import batches_of
 
 FETCHES_MAX: Final = 50
-"""For each partition. A fetch has up to 1 MiB."""
+"""The most fetches, of up to 1 MiB each, that the search makes in one partition."""
 TIMEOUT_S: Final = 30.0
 GROWTH: Final = 4
 
 
 class BackwardSearch:
-    """The search in one partition. Pure."""
+    """Searches one partition backwards for the offset at which its last `wanted` records begin. Pure."""
 
     def __init__(self, log: range, wanted: int) -> None:
         self.start = log.stop
@@ -40,7 +40,9 @@ class BackwardSearch:
         self.has_gaps = False
         self._missing = self._step = wanted
         self._parts: list[tuple[Sequence[int], bool]] = [(log, wanted >= len(log))]
-        """The offsets before `start`, in order, and whether each part is known to be that of records."""
+        """The offsets before `start`, as ordered runs. A run's flag is True if each of its offsets is known to hold a
+        record.
+        """
         self._count_known()
 
     @property
@@ -53,7 +55,9 @@ class BackwardSearch:
         return range(unread[0], unread[-1] + 1)
 
     def add(self, read: range, batches: Sequence[Sequence[int]]) -> None:
-        """Takes the offsets of the records in `read`, which is `next_range` or its beginning."""
+        """Records the result of a fetch. `read` is `next_range` or its beginning, and `batches` has the record offsets
+        in it.
+        """
         unread, _ = self._parts.pop()
         before, after = range(unread[0], read.start), range(read.stop, unread[-1] + 1)
         parts = [(before, False), *((each, True) for each in batches), (after, False)]
@@ -75,7 +79,7 @@ class BackwardSearch:
 
 
 class LastRecords:
-    """The start offsets for the last `wanted` records, and the warnings if a partition gets fewer."""
+    """Finds the start offsets of the last `wanted` records of partitions, and warns if a partition yields fewer."""
 
     def __init__(self, wanted: int, *, reads_committed: bool, is_full_scan: bool) -> None:
         self._wanted = wanted
@@ -83,7 +87,7 @@ class LastRecords:
         self._is_full_scan = is_full_scan
         self._ends: Offsets = {}
         self._unconfirmed: dict[TopicPartition, int] = {}
-        """The records that are still to be printed, where the start is a guess."""
+        """The number of records still expected from each partition whose start offset is a guess."""
         self._cause = (
             "transactions or compaction have left offsets without a record, and the search has reached its limit. "
             "--full-scan removes the limit"
@@ -92,7 +96,10 @@ class LastRecords:
     def find_starts(
         self, client: Client, partitions: Collection[TopicPartition], bounds: Mapping[TopicPartition, int]
     ) -> Offsets:
-        """Records from the offsets of `bounds` on do not count. Raises ClientError."""
+        """Returns the offset at which the last records of each partition begin. Raises ClientError.
+
+        `bounds` holds exclusive end offsets: later records do not count.
+        """
         first = offsets_at(client, partitions, EARLIEST)
         ends = offsets_at(client, partitions, LATEST, isolation=int(self._reads_committed))
         self._ends = {each: min(end, bounds.get(each, end)) for each, end in ends.items()}
@@ -115,7 +122,7 @@ class LastRecords:
             self._unconfirmed[records.partition] -= bisect_left(records.offsets(), self._ends[records.partition])
 
     def warn_if_fewer(self) -> None:
-        """For when all partitions have been read to their ends."""
+        """Warns about partitions that yielded fewer records than wanted. Call it after all were read to their ends."""
         self._warn([each for each, missing in self._unconfirmed.items() if missing > 0])
 
     def _search(self, client: Client, searches: dict[TopicPartition, BackwardSearch]) -> None:

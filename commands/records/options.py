@@ -15,10 +15,10 @@ from commands.records.template import Part, TemplateError, parse_template
 from common.escaping import escape
 
 JSON: Final = "json"
-"""One JSON object per record, as `consume` writes to a pipe."""
+"""The name of the format with one JSON object per record, which `consume` writes to a pipe."""
 CSV: Final = "csv"
 JSON_VALUES: Final = "jsonl"
-"""Only for `produce`: each JSON value of the input is the value of a record."""
+"""The name of the `produce` input format in which each JSON value becomes the value of a record."""
 
 
 def add_client(parser: argparse.ArgumentParser, kind: str) -> None:

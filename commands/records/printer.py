@@ -1,4 +1,4 @@
-"""Prints records by a format, column by column: see `columns.py`."""
+"""Formats records for output by a template or as a table. Each template field is formatted for many records at once."""
 
 from __future__ import annotations
 

@@ -30,7 +30,9 @@ KEPT_BYTES: Final = 48 << 20
 
 
 class ReadLoop:
-    """Reads until it is stopped or reaches a limit. Subclasses add further stop conditions."""
+    """The base class of the loops that poll and print records until a signal or a limit. Subclasses add stop
+    conditions.
+    """
 
     def __init__(
         self,
@@ -39,8 +41,10 @@ class ReadLoop:
         timeout_s: float | None = None,
         client: Client | None = None,
     ) -> None:
-        """`maximum` is a number of records, and `timeout_s` an idle timeout. With a client, partitions are read without
-        a group, and the client is closed at the end."""
+        """Opens the consumer. `maximum` limits the number of records, and `timeout_s` the idle time.
+
+        With a `client`, partitions are read without a group, and the client is closed at the end.
+        """
         self.count = 0
         self.stopped_by: int | None = None
         """The signal that has ended the reading."""
@@ -56,7 +60,9 @@ class ReadLoop:
         self._group: str | None = settings.get("group.id")
         self._consumer: Any
         self._poll: Callable[[float], Records | Any | None]
-        """Returns records, or an error with the methods that the library's messages have."""
+        """The function that polls the consumer. It returns records, None, or an error that acts like a librdkafka
+        message.
+        """
         self._open(settings, client)
 
     def _open(self, settings: dict[str, Any], client: Client | None) -> None:
@@ -140,7 +146,9 @@ class ReadLoop:
         return bool(error.code() == self._library.KafkaError._BAD_MSG)
 
     def refusal(self, error: Any, topic: str | None = None) -> ReadRefusedError:
-        """Returns the text of an error, naming the missing permission if that is the cause."""
+        """Converts a librdkafka error into a ReadRefusedError, which names the missing permission if that is the
+        cause.
+        """
         return ReadRefusedError(error.code(), escape(text_of(error)), "read", topic=topic, group=self._group)
 
     def _on_error(self, error: Any) -> None:

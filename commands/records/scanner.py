@@ -30,7 +30,7 @@ from commands.records.template import (
 from common.escaping import escape
 
 RECORD_BYTES_MAX: Final = 1 << 27
-"""Far above any record size. Without a limit, input without a delimiter would be read entirely into memory."""
+"""The largest accepted input record, far above any real one. It keeps input without delimiters from filling memory."""
 SHOWN_MAX: Final = 40
 _SIZES: Final = {text: size for size, text in SIZE_OF.items()}
 
@@ -124,7 +124,7 @@ _Step: TypeAlias = Callable[[_Input, _PartialRecord], None]
 
 
 def records(parts: Sequence[Part], source: Source) -> Iterator[ProducerRecord]:
-    """Yields the records of an input in the given format.
+    """Parses an input into records by a `--format` template.
 
     Raises TemplateError if the format leaves the end of a field ambiguous.
     """
