@@ -19,7 +19,7 @@ from protocol.schema import Message
 T = TypeVar("T")
 
 CALLS_MAX: Final = 256
-"""The most calls that a batch runs at a time. Further calls begin when others have ended."""
+"""The most calls that a scheduler runs at a time. Further calls begin when others have ended."""
 
 
 @dataclass
@@ -112,7 +112,9 @@ def run_in_turn(functions: Sequence[Callable[[], T]]) -> Iterator[T]:
     return iter(results)
 
 
-class Batch:
+class CallScheduler:
+    """Runs blocking calls one at a time, in rounds, so that the requests of each round are sent together."""
+
     def __init__(self, clock: Callable[[], float], sleep: Callable[[float], None]) -> None:
         self._clock = clock
         self._sleep = sleep
