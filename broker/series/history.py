@@ -1,6 +1,6 @@
-"""The frames of a broker in ring buffers, with the names of their rows and the times of its starts. Pure.
+"""The periods of a broker in ring buffers, with the names of their rows and the times of its starts. Pure.
 
-A frame's place follows from its time. So a wrong clock overwrites only as much as it records, and a minute that occurs
+A period's place follows from its time. So a wrong clock overwrites only as much as it records, and a minute that occurs
 twice has the counts of both.
 """
 
@@ -13,7 +13,7 @@ from typing import Final, TypeAlias
 import msgspec
 from msgspec.structs import replace
 
-from broker.series.frames import Frame, merge_frames
+from broker.series.period_values import PeriodValues, merge_periods
 from protocol.extensions.series_call import GROUPS_MAX, POINTS_KEPT, TOPICS_MAX
 
 STARTS_MAX: Final = 200
@@ -74,23 +74,23 @@ class SeriesHistory:
         self.open_minute = 0
         """The minute that the next sample will end."""
         self.is_loading = False
-        self._rings: dict[int, dict[int, Frame]] = {each: {} for each in POINTS_KEPT}
+        self._rings: dict[int, dict[int, PeriodValues]] = {each: {} for each in POINTS_KEPT}
 
-    def __iter__(self) -> Iterator[Frame]:
+    def __iter__(self) -> Iterator[PeriodValues]:
         return chain.from_iterable(each.values() for each in self._rings.values())
 
-    def find(self, resolution: int, number: int) -> Frame | None:
-        frame = self._rings[resolution].get(number % POINTS_KEPT[resolution])
-        return frame if frame is not None and frame.number == number else None
+    def find(self, resolution: int, number: int) -> PeriodValues | None:
+        period = self._rings[resolution].get(number % POINTS_KEPT[resolution])
+        return period if period is not None and period.number == number else None
 
-    def put(self, frame: Frame) -> Frame:
-        """Replaces the frame in its place, and returns the stored one."""
-        if (before := self.find(frame.resolution, frame.number - 1)) is not None:
-            topics, groups = frame.topics.share_ids(before.topics), frame.groups.share_ids(before.groups)
-            brokers = before.brokers if before.brokers == frame.brokers else frame.brokers
-            frame = replace(frame, topics=topics, groups=groups, brokers=brokers)
-        self._rings[frame.resolution][frame.number % POINTS_KEPT[frame.resolution]] = frame
-        return frame
+    def put(self, period: PeriodValues) -> PeriodValues:
+        """Replaces the period in its place, and returns the stored one."""
+        if (before := self.find(period.resolution, period.number - 1)) is not None:
+            topics, groups = period.topics.share_ids(before.topics), period.groups.share_ids(before.groups)
+            brokers = before.brokers if before.brokers == period.brokers else period.brokers
+            period = replace(period, topics=topics, groups=groups, brokers=brokers)
+        self._rings[period.resolution][period.number % POINTS_KEPT[period.resolution]] = period
+        return period
 
     def add_names(self, later: Catalog) -> None:
         """Takes the names of samples that are not added yet."""
@@ -98,17 +98,17 @@ class SeriesHistory:
         last_minute = max((each.number * each.resolution for each in self), default=0)
         self.catalog = self.catalog.merge(later, last_minute)
 
-    def add_sample(self, sample: Frame) -> list[Frame]:
-        """Takes a minute or a part of one. Returns the frames that have changed."""
+    def add_sample(self, sample: PeriodValues) -> list[PeriodValues]:
+        """Takes a minute or a part of one. Returns the periods that have changed."""
         return [self._merge(replace(sample, resolution=each, number=sample.number // each)) for each in POINTS_KEPT]
 
     def prepend(self, earlier: SeriesHistory) -> None:
         """Takes over the history from before the start."""
         earlier.add_names(self.catalog)
         recent, self._rings, self.catalog = list(self), earlier._rings, earlier.catalog
-        for frame in recent:
-            self._merge(frame)
+        for period in recent:
+            self._merge(period)
 
-    def _merge(self, frame: Frame) -> Frame:
-        known = self.find(frame.resolution, frame.number)
-        return self.put(frame if known is None else merge_frames(known, frame))
+    def _merge(self, period: PeriodValues) -> PeriodValues:
+        known = self.find(period.resolution, period.number)
+        return self.put(period if known is None else merge_periods(known, period))

@@ -10,8 +10,8 @@ from functools import partial
 import msgspec
 
 from broker.environment.environment import Executor
-from broker.series.frames import Frame
 from broker.series.history import Catalog, SeriesHistory
+from broker.series.period_values import PeriodValues
 from broker.series.series_file import Entry, SeriesFile, restore_entries
 from protocol.extensions.series_call import POINTS_KEPT
 
@@ -27,7 +27,7 @@ class SeriesPersister:
         self._file = file
         self._executor = executor
         self._has_room = has_room
-        self._unsaved: dict[tuple[int, int], Frame] = {}
+        self._unsaved: dict[tuple[int, int], PeriodValues] = {}
         """By their place in the history, which limits their number."""
         self._saved_catalog: Catalog | None = None
         self._is_writing = False
@@ -45,7 +45,7 @@ class SeriesPersister:
     def _on_read(
         self, batches: Iterator[list[bytes]], earlier: SeriesHistory, future: asyncio.Future[list[bytes] | None]
     ) -> None:
-        """Decodes on the loop. Frames in the thread's malloc arena would leave memory that later ones cannot reuse."""
+        """Decodes on the loop. Periods in the thread's malloc arena would leave memory that later ones cannot reuse."""
         try:
             if (batch := future.result()) is not None:
                 restore_entries(earlier, batch)
@@ -64,8 +64,8 @@ class SeriesPersister:
         merged = [self._history.find(each.resolution, each.number) for each in self._unsaved.values()]
         self.save(filter(None, merged))
 
-    def save(self, frames: Iterable[Frame], *, is_last: bool = False) -> None:
-        self._unsaved |= {(each.resolution, each.number % POINTS_KEPT[each.resolution]): each for each in frames}
+    def save(self, periods: Iterable[PeriodValues], *, is_last: bool = False) -> None:
+        self._unsaved |= {(each.resolution, each.number % POINTS_KEPT[each.resolution]): each for each in periods}
         is_busy = self._history.is_loading or (self._is_writing and not is_last)
         if not (is_busy or self._is_closed) and self._has_room():
             self._write()

@@ -8,8 +8,8 @@ from collections.abc import Callable, Collection, Generator, Iterator, Mapping
 from itertools import compress
 from typing import TypeAlias
 
-from broker.series.frames import GROUP_RULES, OTHERS, TOPIC_RULES, Frame, Table, hash_name
 from broker.series.history import TIMING_TOLERANCE, Names, SeriesHistory
+from broker.series.period_values import GROUP_RULES, OTHERS, TOPIC_RULES, PeriodValues, Table, hash_name
 from protocol.acls import CLUSTER_NAME, ResourceType
 from protocol.extensions.series_call import POINTS_KEPT, GroupValues, ReadSeries, SeriesPoint, SeriesReply, TopicValues
 from protocol.internal_topics import INTERNAL_TOPICS
@@ -82,7 +82,7 @@ def read_series(
     catalog, open_minute = history.catalog, history.open_minute
     newest = (open_minute - 1) // call.resolution
     numbers = range(newest + 1 - min(call.count, POINTS_KEPT[call.resolution]), newest + 1)
-    frames = [history.find(call.resolution, each) for each in numbers]
+    periods = [history.find(call.resolution, each) for each in numbers]
     step_ms = history.interval_ms * call.resolution
     reply = SeriesReply(
         step_ms=step_ms,
@@ -103,16 +103,16 @@ def read_series(
     filters = [each for each in (topics, groups) if each]
     with_node = call.with_node and may_describe(ResourceType.CLUSTER, CLUSTER_NAME)
     reply.is_denied = with_node != call.with_node or any(each.is_denied for each in filters)
-    for frame in filter(None, frames):
-        point = _describe_time(frame, open_minute, history.interval_ms / 1000)
+    for period in filter(None, periods):
+        point = _describe_time(period, open_minute, history.interval_ms / 1000)
         if topics:
-            point.topics = _sum_topics(frame, topics)
+            point.topics = _sum_topics(period, topics)
             point.lacks_topics = topics.lacks_rows
         if groups:
-            point.groups = _list_groups(frame, groups)
-            point.lacks_groups = groups.lacks_rows or frame.lacks_groups
+            point.groups = _list_groups(period, groups)
+            point.lacks_groups = groups.lacks_rows or period.lacks_groups
             reply.withholds_groups |= groups.withholds_rows
-        point.node = frame.node if with_node else None
+        point.node = period.node if with_node else None
         reply.has_reached_limit |= any(each.has_reached_limit for each in filters)
         reply.points.append(point)
         yield
@@ -120,41 +120,41 @@ def read_series(
     return reply
 
 
-def _describe_time(frame: Frame, open_minute: int, interval_s: float) -> SeriesPoint:
-    first = frame.number * frame.resolution
-    end = min(first + frame.resolution, open_minute)
+def _describe_time(period: PeriodValues, open_minute: int, interval_s: float) -> SeriesPoint:
+    first = period.number * period.resolution
+    end = min(first + period.resolution, open_minute)
     length_s = (end - first) * interval_s
-    is_complete = abs(frame.counted_s - length_s) <= TIMING_TOLERANCE * interval_s
+    is_complete = abs(period.counted_s - length_s) <= TIMING_TOLERANCE * interval_s
     return SeriesPoint(
-        number=frame.number,
+        number=period.number,
         # Another broker has taken over the rest of a short point, so its rate must not be scaled up.
-        duration_s=length_s if is_complete else max(length_s, frame.counted_s),
+        duration_s=length_s if is_complete else max(length_s, period.counted_s),
         is_complete=is_complete,
-        has_sizes=frame.sizes_minute == end - 1,
-        brokers=frame.brokers,
-        fenced_brokers=frame.fenced_brokers,
+        has_sizes=period.sizes_minute == end - 1,
+        brokers=period.brokers,
+        fenced_brokers=period.fenced_brokers,
     )
 
 
-def _sum_topics(frame: Frame, rows: _RowFilter) -> TopicValues | None:
-    rows.apply(frame.topics, frame.number * frame.resolution)
+def _sum_topics(period: PeriodValues, rows: _RowFilter) -> TopicValues | None:
+    rows.apply(period.topics, period.number * period.resolution)
     if not any(rows.is_selected):
         return None
-    return TopicValues(*(sum(compress(each, rows.is_selected)) for each in frame.topics.read_columns(TOPIC_RULES)))
+    return TopicValues(*(sum(compress(each, rows.is_selected)) for each in period.topics.read_columns(TOPIC_RULES)))
 
 
-def _list_groups(frame: Frame, rows: _RowFilter) -> GroupValues | None:
-    rows.apply(frame.groups, frame.number * frame.resolution)
+def _list_groups(period: PeriodValues, rows: _RowFilter) -> GroupValues | None:
+    rows.apply(period.groups, period.number * period.resolution)
     if not any(rows.is_selected):
         return None
-    lags, waits, lag_flags, wait_flags = frame.groups.read_columns(GROUP_RULES)
+    lags, waits, lag_flags, wait_flags = period.groups.read_columns(GROUP_RULES)
     named = list(compress(lags, rows.is_named))
     return GroupValues(
         indexes=array("H", compress(rows.indexes, named)).tobytes(),
         lags=array("f", filter(None, named)).tobytes(),
         lower_bounds=array("H", compress(rows.indexes, compress(lag_flags, rows.is_named))).tobytes(),
         # Without names, nothing shows whether another coordinator reports the same groups.
-        other_lag=0.0 if frame.lacks_groups else sum(compress(lags, rows.is_other)),
+        other_lag=0.0 if period.lacks_groups else sum(compress(lags, rows.is_other)),
         waited_s=max(compress(waits, rows.is_selected)),
         is_lag_lower_bound=any(compress(lag_flags, rows.is_selected)),
         is_wait_lower_bound=any(compress(wait_flags, rows.is_selected)),

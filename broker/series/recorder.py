@@ -78,8 +78,8 @@ class SeriesRecorder:
         # A very late timer means that the process was paused. It served nobody then, so that time would dilute rates.
         was_paused = (self._sampled_s - self._due_s) * 1000 > TIMING_TOLERANCE * self._history.interval_ms
         counted_s = (self._due_s if was_paused else self._sampled_s) - before_s
-        frame, names = yield from self._sampler.sample(self._history.open_minute, counted_s, ends_minute=ends_minute)
+        period, names = yield from self._sampler.sample(self._history.open_minute, counted_s, ends_minute=ends_minute)
         self._history.add_names(names)
-        changed = self._history.add_sample(frame)
+        changed = self._history.add_sample(period)
         if self._persister is not None:
             self._persister.save(changed, is_last=is_last)

@@ -1,4 +1,4 @@
-"""Reads a broker's counters, its logs' sizes and its groups' last lag into a frame.
+"""Reads a broker's counters, its logs' sizes and its groups' last lag into a period.
 
 Only a leader counts a write, so counters add up across brokers. Sizes do not if a leader moves between the samples of
 two brokers. The later of the two has then seen the move, and reports that topic's size as unknown.
@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from broker.series.frames import GROUP_RULES, TOPIC_RULES, Frame
 from broker.series.history import Catalog
+from broker.series.period_values import GROUP_RULES, TOPIC_RULES, PeriodValues
 from broker.series.selection import Candidate, RowSelector
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
 from protocol.extensions.series_call import MINUTES, NodeValues, TopicValues
@@ -61,7 +61,7 @@ class SeriesSampler:
 
     def sample(
         self, minute: int, counted_s: float, *, ends_minute: bool
-    ) -> Generator[None, None, tuple[Frame, Catalog]]:
+    ) -> Generator[None, None, tuple[PeriodValues, Catalog]]:
         image, is_ready = self._image(), self._is_ready()
         led = _Leaderships()
         candidates: dict[str, Candidate] = {}
@@ -76,7 +76,7 @@ class SeriesSampler:
         groups, group_names = yield from self._groups.select(candidates)
         topics, topic_names = yield from self._topics.select((yield from self._read_topics(led.sizes)))
         before, self._node = self._node, self._read_node()
-        frame = Frame(
+        period = PeriodValues(
             resolution=MINUTES,
             number=minute,
             counted_s=counted_s,
@@ -93,7 +93,7 @@ class SeriesSampler:
             ),
             fenced_brokers=tuple(sorted(number for number, each in image.cluster.brokers.items() if each.fenced)),
         )
-        return frame, Catalog(topic_names, group_names)
+        return period, Catalog(topic_names, group_names)
 
     def _read_leaderships(self, image: MetadataImage, led: _Leaderships) -> Iterator[None]:
         has_peers = len(image.cluster.brokers) > 1

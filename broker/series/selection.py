@@ -6,8 +6,8 @@ from collections.abc import Generator, Mapping
 from heapq import heappush, heappushpop
 from typing import Final, NamedTuple
 
-from broker.series.frames import EMPTY_ROW, OTHERS, Row, Table, TableRules, hash_name
 from broker.series.history import Names
+from broker.series.period_values import EMPTY_ROW, OTHERS, Row, Table, TableRules, hash_name
 
 DECAY: Final = 0.998
 """Activity counts half after six hours, so a topic or group keeps its series when it stops."""

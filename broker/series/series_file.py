@@ -1,4 +1,4 @@
-"""The file of the time series: a journal of frames and catalogs, in which the last version of each counts.
+"""The file of the time series: a journal of periods and catalogs, in which the last version of each counts.
 
 Each entry has a length, a checksum and MessagePack. The file is disposable, so it is never synced, and reading ends at
 the first damaged entry. All methods block.
@@ -14,12 +14,12 @@ from typing import Final, TypeAlias
 
 import msgspec
 
-from broker.series.frames import Frame
 from broker.series.history import Catalog, SeriesHistory
+from broker.series.period_values import PeriodValues
 from protocol.extensions.serialization import to_msgpack
 from storage.files import File, Files
 
-Entry: TypeAlias = Frame | Catalog
+Entry: TypeAlias = PeriodValues | Catalog
 
 VERSION: Final = 2
 ENTRY_BYTES_MAX: Final = 16 << 20

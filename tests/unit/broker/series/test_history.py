@@ -10,7 +10,7 @@ from unittest.mock import patch
 import pytest
 
 from admin.series import Value
-from broker.series.frames import TOPIC_RULES
+from broker.series.period_values import TOPIC_RULES
 from protocol.acls import ResourceType
 from protocol.extensions.series_call import GROUPS_MAX, MINUTES, POINTS_KEPT, QUARTERS, TOPICS_MAX
 from storage.files import DiskFile

@@ -1,6 +1,6 @@
-"""A frame holds all values of one minute, or of one quarter of an hour. Pure.
+"""A period holds all values of one minute, or of one quarter of an hour. Pure.
 
-Frames are immutable, so a thread can write them and a query can read them while new ones arrive.
+Periods are immutable, so a thread can write them and a query can read them while new ones arrive.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ OTHERS: Final = 0
 
 
 def hash_name(name: str) -> int:
-    """Returns a row's id. Frames have no names, so that long and short-lived ones do not make them larger."""
+    """Returns a row's id. Periods have no names, so that long and short-lived ones do not make them larger."""
     return int.from_bytes(blake2b(name.encode(errors="surrogatepass"), digest_size=ID_BYTES).digest())
 
 
@@ -59,7 +59,7 @@ class Table(msgspec.Struct, frozen=True, array_like=True, gc=False):
         return Table(other.packed_ids, self.packed_values) if other.packed_ids == self.packed_ids else self
 
 
-class Frame(msgspec.Struct, frozen=True, kw_only=True, array_like=True, gc=False, tag=1):
+class PeriodValues(msgspec.Struct, frozen=True, kw_only=True, array_like=True, gc=False, tag=1):
     resolution: int
     number: int
     counted_s: float
@@ -73,7 +73,7 @@ class Frame(msgspec.Struct, frozen=True, kw_only=True, array_like=True, gc=False
     """Whether groups have moved to or from this broker, or were not sampled."""
     node: NodeValues
     fenced_brokers: tuple[int, ...] = ()
-    """Those of `brokers` that were fenced at a sample. The frames of 0.7.0 end before this field."""
+    """Those of `brokers` that were fenced at a sample. The periods of 0.7.0 end before this field."""
 
 
 class TableRules(NamedTuple):
@@ -100,7 +100,7 @@ GROUP_RULES: Final = TableRules(
 )
 
 
-def merge_frames(earlier: Frame, later: Frame) -> Frame:
+def merge_periods(earlier: PeriodValues, later: PeriodValues) -> PeriodValues:
     """Sums the counters, and keeps the last size and the worst of the other samples."""
     return msgspec.structs.replace(
         later,
