@@ -1,7 +1,7 @@
-"""The periods of a broker in ring buffers, with the names of their rows and the times of its starts. Pure.
+"""A broker's time series in memory: ring buffers of periods, the topic and group names, and the start times. Pure.
 
-A period's place follows from its time. So a wrong clock overwrites only as much as it records, and a minute that occurs
-twice has the counts of both.
+A period's slot in its ring follows from its time. So a wrong clock overwrites only as much as it records, and a minute
+that occurs twice has the counts of both.
 """
 
 from __future__ import annotations
@@ -18,13 +18,19 @@ from protocol.extensions.series_call import GROUPS_MAX, POINTS_KEPT, TOPICS_MAX
 
 STARTS_MAX: Final = 200
 NAMES_PER_ROW: Final = 2
-"""The spare names are for deleted topics and groups. A row without a name counts among the others."""
+"""How many names are remembered for each row that a table can have.
+
+The spare names are for deleted topics and groups. A row without a name counts towards the `OTHERS` row.
+"""
 TOPICS_PER_GROUP_MAX: Final = 64
 TIMING_TOLERANCE: Final = 0.1
-"""A sample may be early or late by this share of the interval."""
+"""The fraction of the sampling interval by which a sample may be early or late."""
 
 Names: TypeAlias = Mapping[str, frozenset[str] | None]
-"""Each name with the further topics that a reader of its row must be allowed to describe. None means all topics."""
+"""Maps each topic or group name to the other topics that a user must be allowed to describe to see its series.
+
+None means all topics.
+"""
 
 
 class Catalog(msgspec.Struct, frozen=True, array_like=True, tag=2):
@@ -32,13 +38,15 @@ class Catalog(msgspec.Struct, frozen=True, array_like=True, tag=2):
     groups: Names = {}
     starts_ms: tuple[int, ...] = ()
     intact_since_ms: int = 0
-    """The last start that found no file, or a damaged one."""
+    """The time of the last broker start that found the series file missing or damaged."""
     former_topics: Mapping[str, Mapping[str, int]] = {}
-    """The topics in `groups` that each group no longer reads, with the last minute whose lag may include them. The
-    catalogs of 0.7.0 end before this field."""
+    """For each group, the topics that it no longer reads, each with the last minute whose lag may include it.
+
+    Catalogs written by 0.7.0 lack this field.
+    """
 
     def merge(self, later: Catalog, last_minute: int) -> Catalog:
-        """`last_minute` is the newest one that this catalog describes."""
+        """Returns this catalog combined with a later one. `last_minute` is the newest minute that this one covers."""
         groups = _merge_names(self.groups, later.groups, NAMES_PER_ROW * GROUPS_MAX)
         former_topics = dict(self.former_topics)
         for name, topics in later.groups.items():
@@ -56,7 +64,7 @@ class Catalog(msgspec.Struct, frozen=True, array_like=True, tag=2):
 
 
 def _merge_names(earlier: Names, later: Names, limit: int) -> Names:
-    """Keeps the most recently used ones."""
+    """Merges two sets of names, and keeps the `limit` most recently used."""
     merged = dict(earlier)
     for name, topics in later.items():
         known = merged.pop(name, topics)
@@ -69,10 +77,10 @@ def _merge_names(earlier: Names, later: Names, limit: int) -> Names:
 class SeriesHistory:
     def __init__(self, interval_ms: int) -> None:
         self.interval_ms = interval_ms
-        """The length of a "minute", which only tests change."""
+        """The sampling interval, called a "minute" throughout. Only tests change it."""
         self.catalog = Catalog()
         self.open_minute = 0
-        """The minute that the next sample will end."""
+        """The number of the current minute, which the next sample will complete."""
         self.is_loading = False
         self._rings: dict[int, dict[int, PeriodValues]] = {each: {} for each in POINTS_KEPT}
 
@@ -84,7 +92,7 @@ class SeriesHistory:
         return period if period is not None and period.number == number else None
 
     def put(self, period: PeriodValues) -> PeriodValues:
-        """Replaces the period in its place, and returns the stored one."""
+        """Stores a period in its slot of the ring buffer, replacing what was there, and returns the stored copy."""
         if (before := self.find(period.resolution, period.number - 1)) is not None:
             topics, groups = period.topics.share_ids(before.topics), period.groups.share_ids(before.groups)
             brokers = before.brokers if before.brokers == period.brokers else period.brokers
@@ -93,17 +101,17 @@ class SeriesHistory:
         return period
 
     def add_names(self, later: Catalog) -> None:
-        """Takes the names of samples that are not added yet."""
+        """Adds topic and group names to the catalog. Call this before adding the samples that use them."""
         # After the clock has stepped back, the newest minute is not the last one that was recorded.
         last_minute = max((each.number * each.resolution for each in self), default=0)
         self.catalog = self.catalog.merge(later, last_minute)
 
     def add_sample(self, sample: PeriodValues) -> list[PeriodValues]:
-        """Takes a minute or a part of one. Returns the periods that have changed."""
+        """Merges a sample of up to one minute into each resolution, and returns the periods that changed."""
         return [self._merge(replace(sample, resolution=each, number=sample.number // each)) for each in POINTS_KEPT]
 
     def prepend(self, earlier: SeriesHistory) -> None:
-        """Takes over the history from before the start."""
+        """Merges in the history that was recorded before this broker started."""
         earlier.add_names(self.catalog)
         recent, self._rings, self.catalog = list(self), earlier._rings, earlier.catalog
         for period in recent:

@@ -1,6 +1,6 @@
-"""A period holds all values of one minute, or of one quarter of an hour. Pure.
+"""The values of all time series for one period: a minute or a quarter of an hour. Pure.
 
-Periods are immutable, so a thread can write them and a query can read them while new ones arrive.
+They are immutable, so a thread can write them and a query can read them while new ones arrive.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ import msgspec
 from protocol.extensions.series_call import GROUPS_MAX, TOPICS_MAX, NodeValues
 
 Row: TypeAlias = Sequence[float]
-"""The fields of `TopicValues` or of `LagSample`."""
+"""The values of one topic or group: the fields of `TopicValues` or of `LagSample`."""
 ID_BYTES: Final = 8
 EMPTY_ROW: Final = (0, 0, 0, 0)
 OTHERS: Final = 0
@@ -25,14 +25,17 @@ OTHERS: Final = 0
 
 
 def hash_name(name: str) -> int:
-    """Returns a row's id. Periods have no names, so that long and short-lived ones do not make them larger."""
+    """Returns the row id for a topic or group name.
+
+    Periods store ids instead of names, so that long and short-lived names do not make them larger.
+    """
     return int.from_bytes(blake2b(name.encode(errors="surrogatepass"), digest_size=ID_BYTES).digest())
 
 
 class Table(msgspec.Struct, frozen=True, array_like=True, gc=False):
     packed_ids: bytes
     packed_values: bytes
-    """One column after the other."""
+    """The values of all rows, packed column by column."""
 
     @classmethod
     def pack(cls, rows: Mapping[int, Row], rules: TableRules) -> Table:
@@ -55,7 +58,10 @@ class Table(msgspec.Struct, frozen=True, array_like=True, gc=False):
         return dict(zip(self.read_ids(), zip(*self.read_columns(rules), strict=True), strict=True))
 
     def share_ids(self, other: Table) -> Table:
-        """The rows rarely change, and their ids would take a third of the memory."""
+        """Returns this table, reusing the `packed_ids` object of `other` if the ids are equal.
+
+        The rows rarely change, and their ids would take a third of the memory.
+        """
         return Table(other.packed_ids, self.packed_values) if other.packed_ids == self.packed_ids else self
 
 
@@ -63,23 +69,23 @@ class PeriodValues(msgspec.Struct, frozen=True, kw_only=True, array_like=True, g
     resolution: int
     number: int
     counted_s: float
-    """The time that its counters cover, on the monotonic clock."""
+    """The seconds that this period's counters cover, measured on the monotonic clock."""
     sizes_minute: int | None
     """The minute at whose end the sizes were measured."""
     brokers: tuple[int, ...]
     topics: Table
     groups: Table
     lacks_groups: bool
-    """Whether groups have moved to or from this broker, or were not sampled."""
+    """Whether group data is incomplete, because groups moved to or from this broker or were not sampled."""
     node: NodeValues
     fenced_brokers: tuple[int, ...] = ()
-    """Those of `brokers` that were fenced at a sample. The periods of 0.7.0 end before this field."""
+    """The brokers that were fenced at any sample of this period. Periods written by 0.7.0 lack this field."""
 
 
 class TableRules(NamedTuple):
     rows_max: int
     typecodes: str
-    """Those of `array`, for each column."""
+    """The `array` type code of each column."""
     add: Callable[[Row, Row], Row]
     """Combines two rows of the same time."""
     append: Callable[[Row, Row], Row]
@@ -101,7 +107,7 @@ GROUP_RULES: Final = TableRules(
 
 
 def merge_periods(earlier: PeriodValues, later: PeriodValues) -> PeriodValues:
-    """Sums the counters, and keeps the last size and the worst of the other samples."""
+    """Combines two samples of a period: sums the counters, and keeps the last size and the worst of other values."""
     return msgspec.structs.replace(
         later,
         counted_s=earlier.counted_s + later.counted_s,

@@ -1,4 +1,4 @@
-"""Loads and saves the time series on a thread for which nothing waits, not even the node's stop."""
+"""Loads and saves the time series on a background thread. Nothing waits for that thread, not even shutdown."""
 
 from __future__ import annotations
 
@@ -22,13 +22,16 @@ class SeriesPersister:
     def __init__(
         self, history: SeriesHistory, file: SeriesFile, executor: Executor, has_room: Callable[[], bool]
     ) -> None:
-        """`executor` has one thread. Without room, changes stay in memory, and leave the space to records."""
+        """Creates a persister whose `executor` must have exactly one thread.
+
+        While `has_room` is false, changes stay in memory, so that the remaining disk space is left for records.
+        """
         self._history = history
         self._file = file
         self._executor = executor
         self._has_room = has_room
         self._unsaved: dict[tuple[int, int], PeriodValues] = {}
-        """By their place in the history, which limits their number."""
+        """The periods not yet written, keyed by resolution and ring buffer slot, which limits their number."""
         self._saved_catalog: Catalog | None = None
         self._is_writing = False
         self._is_closed = False
@@ -45,7 +48,11 @@ class SeriesPersister:
     def _on_read(
         self, batches: Iterator[list[bytes]], earlier: SeriesHistory, future: asyncio.Future[list[bytes] | None]
     ) -> None:
-        """Decodes on the loop. Periods in the thread's malloc arena would leave memory that later ones cannot reuse."""
+        """Restores the entries that the thread has read, and then reads on or finishes loading.
+
+        Decoding happens on the event loop: objects in the thread's malloc arena would leave memory that later ones
+        cannot reuse.
+        """
         try:
             if (batch := future.result()) is not None:
                 restore_entries(earlier, batch)

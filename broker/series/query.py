@@ -15,11 +15,11 @@ from protocol.extensions.series_call import POINTS_KEPT, GroupValues, ReadSeries
 from protocol.internal_topics import INTERNAL_TOPICS
 
 MayDescribe: TypeAlias = Callable[[ResourceType, str | None], bool]
-"""None stands for every possible name."""
+"""Checks whether the caller may describe a resource. A name of None asks about all resources of the type."""
 
 
 class _RowFilter:
-    """Selects the rows of one table after the other. Most tables have the same rows as the one before."""
+    """Selects the rows that a query asks for and may see. Consecutive tables with the same rows reuse the result."""
 
     def __init__(self, resource: ResourceType, name: str | None, may_describe: MayDescribe) -> None:
         self._resource = resource
@@ -30,7 +30,7 @@ class _RowFilter:
         self._index_by_id: dict[int, int] = {}
         self._applied: tuple[bytes, set[int]] | None = None
         self._withheld_until: dict[int, float] = {}
-        """The groups that the caller may describe without all their topics, and the last minute with such a topic."""
+        """For each group that reads a topic the caller may not describe: the last minute that includes the topic."""
         self.partly_withheld: set[str] = set()
         self.names: list[str] = []
         self.is_denied = name is not None and not may_describe(resource, name)

@@ -17,7 +17,7 @@ from broker.series.persister import SeriesPersister
 from broker.series.sampler import SeriesSampler
 
 LOAD_DELAY_S: Final = 2.0
-"""The rest of the node's start comes first."""
+"""How long to wait before loading the series file, so that the rest of the node starts first."""
 
 
 class SeriesRecorder:

@@ -1,4 +1,4 @@
-"""Reads a broker's counters, its logs' sizes and its groups' last lag into a period.
+"""Samples a broker's counters, log sizes and latest group lags into a `PeriodValues`.
 
 Only a leader counts a write, so counters add up across brokers. Sizes do not if a leader moves between the samples of
 two brokers. The later of the two has then seen the move, and reports that topic's size as unknown.
@@ -45,8 +45,11 @@ class SeriesSampler:
         read_node: Callable[[], NodeValues],
         is_ready: Callable[[], bool],
     ) -> None:
-        """`read_node` returns sums since the start, and the peak of out-of-sync replicas since its last call. A broker
-        that is not ready may have been replaced as a leader."""
+        """Creates a sampler for one broker.
+
+        `read_node` returns sums since the start, and the peak of out-of-sync replicas since its last call. While
+        `is_ready` is false, the broker may have been replaced as a leader, so its sizes and lags are not sampled.
+        """
         self._node_id = node_id
         self._replicas = replicas
         self._lag = lag
@@ -113,7 +116,10 @@ class SeriesSampler:
                 led.sizes[name] = size
 
     def _read_topics(self, sizes: dict[str, float]) -> Generator[None, None, dict[str, Candidate]]:
-        """Followers have rows too, and replication is activity, so that all replicas keep the same topics."""
+        """Returns each topic's size and its traffic since the last sample.
+
+        Followers have rows too, and replication counts as activity, so that all replicas keep the same topics.
+        """
         topics_stats = self._replicas.topics_stats
         counts: dict[TopicStats, tuple[int, ...]] = {}
         found = {}

@@ -10,9 +10,15 @@ from broker.series.history import Names
 from broker.series.period_values import EMPTY_ROW, OTHERS, Row, Table, TableRules, hash_name
 
 DECAY: Final = 0.998
-"""Activity counts half after six hours, so a topic or group keeps its series when it stops."""
+"""The factor by which activity scores shrink at each sample, which halves them in six hours.
+
+So a topic or group keeps its series for a while after it becomes idle.
+"""
 REPLACEMENT_FACTOR: Final = 2
-"""A series goes only to one that is so much more active. Otherwise similar ones would all have gaps."""
+"""How many times more active a topic or group must be to take the series of another.
+
+Otherwise similarly active ones would keep replacing each other, and all have gaps.
+"""
 NAME_CHARACTERS_MAX: Final = 255
 
 
@@ -20,7 +26,7 @@ class Candidate(NamedTuple):
     row: Row
     activity: float
     topics: frozenset[str] = frozenset()
-    """Those that a group reads."""
+    """The topics that the group reads. Empty if the candidate is a topic."""
 
 
 class RowSelector:
@@ -28,7 +34,7 @@ class RowSelector:
         self._rules = rules
         self._scores: dict[str, float] = {}
         self._ids: dict[str, int] = {}
-        """Those of the last choice."""
+        """The row ids of the names that the last `select` chose."""
 
     def select(self, candidates: Mapping[str, Candidate]) -> Generator[None, None, tuple[Table, Names]]:
         scores = {}

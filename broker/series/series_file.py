@@ -1,4 +1,4 @@
-"""The file of the time series: a journal of periods and catalogs, in which the last version of each counts.
+"""The file that stores the time series: a journal of periods and catalogs, where the last version of each counts.
 
 Each entry has a length, a checksum and MessagePack. The file is disposable, so it is never synced, and reading ends at
 the first damaged entry. All methods block.
@@ -26,22 +26,25 @@ ENTRY_BYTES_MAX: Final = 16 << 20
 ENTRIES_AT_ONCE: Final = 16
 SMALL_BYTES: Final = 1 << 20
 GROWTH_MAX: Final = 1.5
-"""The file is rewritten once it is so much larger than its current entries, unless it is small."""
+"""The file is rewritten once it is this many times the size of its current entries, unless it is small."""
 _PREFIX: Final = Struct("<II")
 
 
 class SeriesFile:
     def __init__(self, files: Files, path: str, owner: str, interval_ms: int) -> None:
-        """`owner` names the cluster and the node, because a copy of another node's series would count twice."""
+        """Prepares access to the series file at `path`.
+
+        `owner` identifies the cluster and the node, because a copy of another node's series would count twice.
+        """
         self.path = path
         self._files = files
         self._header = f"barnabas series {VERSION} {owner} {interval_ms}\n".encode()
         self._size: int | None = None
-        """None unless the file is intact, and has all earlier changes."""
+        """The file's size in bytes. None unless the file is intact and contains all earlier changes."""
         self._compact_size = 0
 
     def read_batches(self) -> Iterator[list[bytes]]:
-        """Yields the encoded entries. Raises OSError or ValueError after all that are readable."""
+        """Yields the encoded entries in lists. On damage, raises OSError or ValueError after the readable ones."""
         with suppress(FileNotFoundError), closing(self._files.open(self.path)) as file:
             position = len(self._header)
             if file.pread(position, 0) != self._header:
@@ -59,7 +62,10 @@ class SeriesFile:
             self._size = position
 
     def write(self, changed: Iterable[Entry], everything: Collection[Entry]) -> None:
-        """Raises OSError. The next call then rewrites the file."""
+        """Appends the changed entries, or rewrites the file with `everything` if it is too large or not intact.
+
+        Raises OSError. The next call then rewrites the file.
+        """
         size, self._size = self._size, None
         self._compact_size = self._compact_size or sum(len(to_msgpack(each)) for each in everything)
         if size is not None and size < max(SMALL_BYTES, GROWTH_MAX * self._compact_size):
@@ -84,7 +90,7 @@ class SeriesFile:
 
 
 def restore_entries(history: SeriesHistory, batch: Iterable[bytes]) -> None:
-    """Raises msgspec.DecodeError."""
+    """Decodes entries of the series file, and adds them to the history. Raises msgspec.DecodeError."""
     for entry in map(msgspec.msgpack.Decoder(Entry).decode, batch):
         if isinstance(entry, Catalog):
             history.catalog = entry
@@ -93,7 +99,7 @@ def restore_entries(history: SeriesHistory, batch: Iterable[bytes]) -> None:
 
 
 def _read_entry(file: File, position: int) -> bytes:
-    """Returns nothing at the end, and for a damaged one."""
+    """Returns the encoded entry at `position`, or empty bytes at the end of the file or if the entry is damaged."""
     size, checksum = _PREFIX.unpack(file.pread(_PREFIX.size, position).ljust(_PREFIX.size, b"\0"))
     data = file.pread(size, position + _PREFIX.size) if size <= ENTRY_BYTES_MAX else b""
     return data if zlib.crc32(data) == checksum else b""
