@@ -33,7 +33,7 @@ ROLES: Final = {
         ResourceType.GROUP: (Operation.READ,),
     },
 }
-"""Roles: each stands for all operations that such a client needs."""
+"""The operations that each role (`produce` or `consume`) stands for, by resource type."""
 
 
 class AclSyntaxError(Exception):
@@ -109,8 +109,10 @@ def entries(wanted: AclSpec, permission: Permission, host: str) -> dict[Pattern,
 
 
 def _is_for_others(word: str, pattern: Pattern, wanted: AclSpec) -> bool:
-    """Whether a role applies only to other resources of the spec, while another role applies to this one. In
-    `produce,consume topic orders group readers`, the group belongs to `consume` alone."""
+    """Whether a role in the spec should be skipped for this resource, because it is meant for another resource.
+
+    In `produce,consume topic orders group readers`, the group belongs to `consume` alone.
+    """
     return (
         word in ROLES
         and pattern.type not in ROLES[word]

@@ -31,13 +31,13 @@ class BackupStatus(NamedTuple):
     point: int | None
     point_ms: int | None
     current_ms: int | None
-    """The backup has everything up to this time. For an idle cluster that is later than its last point."""
+    """The time up to which the backup is complete. For an idle cluster, this is later than its last backup point."""
     age_ms: int | None = None
-    """The age of `current_ms` as the broker measures it, whatever its clock or ours says. Older brokers have none."""
+    """The age of `current_ms` as measured by the broker, so clock skew has no effect. None from older brokers."""
     proven_point: int | None = None
     proven_age_ms: int | None = None
     unproven_ms: int | None = None
-    """The same, or the age of the broker's process if no check has succeeded."""
+    """The time since the last successful check of the backup, or since the broker started if none succeeded."""
 
     def age_s(self, now_ms: int) -> float | None:
         if self.age_ms is not None:

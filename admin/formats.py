@@ -28,12 +28,12 @@ class FormatError(ClientError):
 
 class Format(NamedTuple):
     title: str
-    """The name in a menu."""
+    """The format's name as shown in a menu."""
     decode: Callable[..., Any]
     is_windowed: bool = False
-    """`decode` also takes the name of the inner key's format."""
+    """Whether this is a windowed key, so that `decode` also takes the name of the inner key's format."""
     needs_key: bool = False
-    """`decode` also takes the record's key, which determines the layout of the value."""
+    """Whether `decode` also takes the record's key, which determines the layout of the value."""
 
 
 def decode(name: str, data: bytes | None, *, key: bytes | None = None) -> Any:
@@ -50,7 +50,7 @@ def decode(name: str, data: bytes | None, *, key: bytes | None = None) -> Any:
 
 
 def check_name(name: str) -> str:
-    """Returns the name of a format. Raises FormatError if there is no such format."""
+    """Validates a format's name, and returns it. Raises FormatError if there is no such format."""
     _look_up(name)
     return name
 

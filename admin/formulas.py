@@ -10,10 +10,10 @@ _NEGATIVE_NUMBER: Final = re.compile(r"-(?:\d+\.?\d*|\.\d+)(?:[eE][-+]?\d+)?", r
 
 
 def is_formula(cell: str, *, is_text: bool = False) -> bool:
-    """A negative amount must stay a number, unless the cell `is_text`."""
+    """Whether a spreadsheet would run a cell as a formula. A negative number counts as one only if `is_text`."""
     return cell.lstrip(" \n").startswith(_PREFIXES) and (is_text or not _NEGATIVE_NUMBER.fullmatch(cell))
 
 
 def escape_formula(cell: str, *, is_text: bool = False) -> str:
-    """An apostrophe makes a spreadsheet show the cell as text."""
+    """Prefixes a cell with an apostrophe if a spreadsheet would otherwise run it as a formula."""
     return f"'{cell}" if is_formula(cell, is_text=is_text) else cell

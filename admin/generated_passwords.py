@@ -1,4 +1,4 @@
-"""Tells the passwords of `barnabas client` from those that were set by hand."""
+"""Distinguishes passwords that `barnabas client` generated from passwords that were set by hand."""
 
 from __future__ import annotations
 
@@ -13,5 +13,5 @@ see it, a restore keeps it, and it disappears when someone sets a password by ha
 
 
 def is_generated_password(iterations: Mapping[str, int]) -> bool:
-    """Takes a user's iteration counts, by mechanism."""
+    """Whether a user's password was generated, judging by its SCRAM iteration count for each mechanism."""
     return iterations.get(SCRAM_SHA_512.name) == GENERATED_ITERATIONS

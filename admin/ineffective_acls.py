@@ -30,7 +30,7 @@ _AROUND_SIGNS: Final = re.compile(r"\s*=\s*|\s*,\s*(?=[\w.]+\s*=)")
 
 
 class AclChecker:
-    """Asks the cluster at most once, however many ACLs it checks."""
+    """Finds ACLs that can never match a request. It queries the cluster at most once, however many it checks."""
 
     def __init__(self, client: Client) -> None:
         self._client = client

@@ -16,13 +16,16 @@ from config.dead_letters import TOPIC_NAME
 
 TIMEOUT_S: Final = 3.0
 OWN_KEY: Final = "metrics.port"
-"""Only Barnabas has this setting."""
+"""A setting that only Barnabas has, which tells it apart from Apache Kafka."""
 
 
 def find_ineffective_changes(
     client: Client, kind: str, resource: Resource, changed: Collection[str], removed: Collection[str]
 ) -> list[str]:
-    """Returns warnings. Call it before the change. If the cluster cannot be asked, the change itself will say so."""
+    """Returns warnings about setting changes that would have no effect. Call this before making the change.
+
+    Errors are ignored here: if the cluster is unreachable, the change itself will report that.
+    """
     found: list[str] = []
     with suppress(ClientError), client.timeout(TIMEOUT_S):
         found.extend(_not_set(client, kind, resource, removed))

@@ -9,7 +9,7 @@ from functools import lru_cache
 from typing import Final
 
 DEPTH_MAX: Final = 5
-"""The most levels of JSON inside JSON strings."""
+"""The most levels of JSON nested in JSON strings whose escapes are resolved."""
 _UNICODE: Final = r"u(?:[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}|[0-9a-fA-F]{4})"
 _ESCAPE: Final = re.compile(rf'(\\(?:{_UNICODE}|["\\/bfnrt]))'.encode())
 _KEPT_ESCAPE: Final = re.compile(rb"\\(?:[^u/]|u00(?:[01]|22|5[cC]))")
@@ -34,7 +34,7 @@ def readable_json(data: bytes, depth: int = DEPTH_MAX) -> bytes:
 
 
 def unescaped_forms(values: Sequence[bytes]) -> Iterator[bytes]:
-    """Yields the values with one more level of escapes resolved each time, and then as `readable_json` shows them.
+    """Yields the values with one more level of JSON escapes resolved each time, then as `readable_json` shows them.
 
     Each form has all values, separated by zero bytes, which no escape can span.
     """
@@ -53,7 +53,10 @@ def unescaped_forms(values: Sequence[bytes]) -> Iterator[bytes]:
 
 
 def escape_pattern(text: str | None = None) -> re.Pattern[bytes]:
-    """Returns a pattern for the escapes that can hide a character of `text`, in any case; without a text, for all."""
+    """Returns a regex for the JSON escapes that could encode a character of `text`, in upper or lower case.
+
+    Without `text`, it matches all escapes.
+    """
     if text is None:
         return _ESCAPE
     characters = set(text + text.lower() + text.upper() + text.casefold())

@@ -92,7 +92,8 @@ class NodeFile:
         return {**properties, "security.protocol": protocol}
 
     def _listener(self, servers: Collection[Address], *, of_controllers: bool) -> str:
-        """Returns the name of the listener of the addresses, on this node or on one that is configured alike."""
+        """Returns the name of the listener that `servers` belong to, assuming other nodes are configured like this
+        one."""
         config = self._config
         is_alone = not config.is_broker and "inter.broker.listener.name" not in config.original
         if of_controllers or is_alone:

@@ -48,7 +48,7 @@ _SIGNED: Final = {"": OffsetSpecKind.OFFSET, "+": OffsetSpecKind.AFTER_START, "-
 
 
 def parse_offset_spec(text: str) -> OffsetSpec:
-    """An argparse type."""
+    """Parses an offset spec such as `start`, `+10` or `@2h`. Usable as an argparse type."""
     if text.startswith("@"):
         return OffsetSpec(OffsetSpecKind.TIME, parse_time_spec(text))
     named = _NAMED.get(text.lower())

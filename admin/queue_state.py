@@ -31,7 +31,7 @@ class JobState(StrEnum):
     DELAYED = "delayed"
     READY = "ready"
     UNKNOWN = "not known"
-    """The job may be in any state, or done."""
+    """The job's state is unknown, and it may already be done."""
 
 
 class Job(NamedTuple):
@@ -41,15 +41,15 @@ class Job(NamedTuple):
     deliveries: int | None = None
     worker: str | None = None
     left_ms: int | None = None
-    """The time until its lock or its backoff ends."""
+    """The time until the job's lock or backoff ends."""
 
 
 class QueueState(NamedTuple):
     counts: Counter[JobState]
-    """UNKNOWN counts the unfinished jobs of leaders that show no states."""
+    """The number of jobs in each state. UNKNOWN counts the unfinished jobs of leaders that report no states."""
     jobs: list[Job]
     unknown_partitions: int
-    """The partitions that are not counted, because they have no start offset or no leader."""
+    """The number of partitions left out of the counts, because they have no start offset or no leader."""
 
 
 class _Range(NamedTuple):
@@ -58,7 +58,10 @@ class _Range(NamedTuple):
 
 
 def describe_queue(client: Client, group: Group, pages: NodePages, delay_ms: int) -> QueueState:
-    """`delay_ms` is the group's barnabas.share.delay.ms. Raises ClientError."""
+    """Counts a share group's jobs by state, and lists the oldest of each.
+
+    `delay_ms` is the group's barnabas.share.delay.ms. Raises ClientError.
+    """
     lags = sorted(describe_full_lag(client, group), key=lambda each: each.partition)
     leader_of = leaders(client, {each.partition.topic for each in lags})
     led = [each.partition for each in lags if leader_of.get(each.partition) is not None and each.end is not None]
@@ -120,7 +123,7 @@ def _reported_ranges(
 def _unread_ranges(
     lag: PartitionLag, start: int, young: Mapping[TopicPartition, int], deliveries: int | None
 ) -> list[_Range]:
-    """Splits the records from `start` on at the first one that is younger than the delay."""
+    """Splits the unread records from `start` on into two ranges: those that are ready, and those still delayed."""
     end = max(start, lag.end or 0)
     middle = min(max(start, young.get(lag.partition, end)), end)
     return [

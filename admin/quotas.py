@@ -38,7 +38,9 @@ def quota(text: str, entity: Mapping[str, str | None]) -> tuple[str, float]:
 
 
 def parse_entity(words: Sequence[str]) -> tuple[dict[str, str | None], list[str]]:
-    """Returns the quota entity, by Kafka's entity types and with None for a default, and the remaining words.
+    """Parses a quota entity from command line words, and returns it with the remaining words.
+
+    The entity maps Kafka's entity types to names, with None for a default.
 
     Raises QuotaSyntaxError.
     """
@@ -58,12 +60,15 @@ def parse_entity(words: Sequence[str]) -> tuple[dict[str, str | None], list[str]
 
 
 def format_quota(value: float) -> float:
-    """Formats a quota. The cluster stores doubles, which cannot represent the largest long."""
+    """Returns a quota value for display, as an integer if it is whole.
+
+    It is capped at the largest long, which the doubles that the cluster stores cannot represent exactly.
+    """
     return min(round(value), LONG_MAX) if value == round(value) else value
 
 
 def without_principal_type(entity: Mapping[str, str | None]) -> dict[str, str | None]:
-    """ACLs name a user as User:alice, but quotas as alice."""
+    """Removes a `User:` prefix from the entity's user. ACLs name a user as User:alice, but quotas as alice."""
     user = entity.get("user") or ""
     kind, _, name = user.partition(":")
     return {**entity, "user": name} if kind.lower() == "user" and name else dict(entity)

@@ -15,7 +15,7 @@ class ProducerRecord(NamedTuple):
     partition: int | None = None
     timestamp: int | None = None
     line: int | None = None
-    """The line of the input, for errors, if it differs from the number of the record."""
+    """The input line number for error messages, if it differs from the record's number."""
 
     def place(self, number: int) -> str:
         return f"Line {self.line}" if self.line else f"Record {number}"

@@ -1,4 +1,4 @@
-"""Merges the brokers' reports of different replicas, and plans `barnabas cluster keep-replica`. Pure.
+"""Merges the brokers' reports of replicas with different records, and plans `barnabas cluster keep-replica`. Pure.
 
 A *side* is a group of brokers that have the same record at the offset of a difference.
 """
@@ -17,7 +17,7 @@ from protocol.ids import TopicPartition
 from protocol.internal_topics import COORDINATOR_TOPICS, REMOTE_LOG_METADATA_TOPIC, SCHEMAS_TOPIC
 
 Reports: TypeAlias = dict[TopicPartition, list[ReplicaDifference]]
-"""The first report of each partition has the lowest offset, and of those the most brokers."""
+"""The reports of differing replicas for each partition, sorted by lowest offset and then by most brokers."""
 
 ENDING_ADVICE: Final = "wait: the brokers compare them while all replicas are in sync"
 
@@ -36,15 +36,15 @@ class KeepPlan(NamedTuple):
     offset: int
     kept: list[int]
     source: int
-    """The broker that leads during the copies."""
+    """The broker that leads the partition while the others copy its log."""
     order: list[int]
-    """The replicas during the copies. The first is the source, so that no preferred election interrupts them."""
+    """The replica order during the copying. `source` is first, so that no preferred leader election interrupts it."""
     copied: list[int]
     """The brokers that copy their logs again, in this order."""
 
 
 def group_reports(rows: Iterable[ReplicaDifference]) -> Reports:
-    """Leaves out the rows whose offsets no longer differ."""
+    """Groups the reports of differing replicas by partition, leaving out differences that are resolved."""
     reports: Reports = defaultdict(list)
     for row in sorted(rows, key=lambda each: (each.offset, -sum(map(len, each.sides)), each.sides)):
         if row.compared_offset is None:
@@ -53,7 +53,7 @@ def group_reports(rows: Iterable[ReplicaDifference]) -> Reports:
 
 
 def find_ending(rows: Collection[ReplicaDifference]) -> dict[TopicPartition, int]:
-    """Returns the partitions whose known difference is gone, each with how far the rest has been compared."""
+    """Returns the partitions whose known difference is resolved, each with the offset up to which it was rechecked."""
     reports = group_reports(rows)
     ending: dict[TopicPartition, int] = {}
     for row in rows:
@@ -72,7 +72,7 @@ def describe_brokers(ids: Sequence[int]) -> str:
 
 
 def find_side(reports: Sequence[ReplicaDifference], chosen: int) -> set[int]:
-    """Returns the brokers that a report shows as equal to the chosen one, and none as different."""
+    """Returns the brokers whose replica is reported as equal to that of `chosen`, and never as different."""
     equal, different = set[int](), set[int]()
     for side in (side for report in reports for side in report.sides):
         (equal if chosen in side else different).update(side)
@@ -82,7 +82,7 @@ def find_side(reports: Sequence[ReplicaDifference], chosen: int) -> set[int]:
 def plan_keep(
     reports: Sequence[ReplicaDifference], partition: Partition, chosen: int, running: Collection[int]
 ) -> KeepPlan:
-    """Raises CannotKeepError."""
+    """Plans how to make all replicas of a partition match the one on broker `chosen`. Raises CannotKeepError."""
     replicas = partition.replicas
     side = find_side(reports, chosen)
     if chosen not in replicas:
@@ -112,7 +112,7 @@ def plan_keep(
 
 
 def describe_tiered_records(name: TopicPartition, broker: int, reply: RecopyReply) -> Iterator[str]:
-    """Names the offsets that stay wrong in tiered storage, as the chosen leader has found them."""
+    """Yields messages about the offsets at which tiered storage has, or may have, the discarded records."""
     for ranges, verb in (
         (reply.wrong_offsets, "has"),
         (reply.unchecked_offsets, "could not be compared, and may have"),
@@ -126,7 +126,10 @@ def describe_tiered_records(name: TopicPartition, broker: int, reply: RecopyRepl
 
 
 def describe_other_holders(topic: str, *, is_tiered: bool, has_backup: bool, stores_choices: bool) -> Iterator[str]:
-    """Names what else may hold the records that are given up. `stores_choices` is false for release 0.6."""
+    """Yields warnings about other places that may still hold the discarded records.
+
+    `stores_choices` is false for release 0.6.
+    """
     yield f"{topic}: {_READERS.get(topic, 'Consumers may already have read the other records.')}"
     if is_tiered:
         yield (

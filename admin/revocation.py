@@ -30,7 +30,7 @@ def check_not_built_in(client: Client, user: str) -> None:
 
 
 def describe_open_sessions(client: Client) -> list[str]:
-    """Returns a warning if generated nodes keep the connections of a revoked user open."""
+    """Returns a warning if nodes from `barnabas init` keep the connections of a revoked user open."""
     keeping = []
     with suppress(ClientError), client.timeout(TIMEOUT_S):
         for node in sorted(client.retry(client.view).nodes):

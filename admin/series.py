@@ -20,7 +20,7 @@ from protocol.extensions.series_call import MINUTES, NodeValues, ReadSeries, Ser
 REGISTRATION_MS_MAX: Final = 30_000
 """The usual limit of the time between a new broker's registration and its start."""
 DURATION_S_MIN: Final = 0.1
-"""A first point that is shorter would give a rate without meaning."""
+"""The shortest duration of a first point from which a meaningful rate can be computed."""
 
 
 class Value(NamedTuple):
@@ -37,7 +37,7 @@ class _Step(NamedTuple):
     points: dict[int, SeriesPoint]
     missing_brokers: tuple[int, ...]
     lost_brokers: tuple[int, ...] = ()
-    """Those of them whose history is lost or unreachable. The others were down, and coordinated no group."""
+    """The missing brokers whose history is lost or unreachable. The others were down, and coordinated no group."""
     down_brokers: tuple[int, ...] = ()
     """The brokers that are known to have been down or fenced for some of the time."""
 
@@ -51,8 +51,10 @@ class ClusterSeries:
     def __init__(
         self, call: ReadSeries, replies: Mapping[int, SeriesReply], window_ms: tuple[int, int] | None = None
     ) -> None:
-        """Needs at least one reply. The brokers' clocks say where the series end. With a window, the series have only
-        the points that overlap it."""
+        """Combines the brokers' replies, of which there must be at least one.
+
+        The brokers' clocks determine where the series end. With `window_ms`, only points that overlap it are kept.
+        """
         self._is_total = call.name is None
         self._is_by_minute = call.resolution == MINUTES
         self.step_ms = max(each.step_ms for each in replies.values())
@@ -62,7 +64,7 @@ class ClusterSeries:
         # One broker may be about to take the sample that another has just taken.
         end = 1 + min(each.newest for each in self.replies.values() if each.newest >= usual - 1)
         self.times_ms = range((end - call.count) * self.step_ms, end * self.step_ms, self.step_ms)
-        """The start of each point."""
+        """The start time of each point."""
         points: dict[int, dict[int, SeriesPoint]] = {number: {} for number in range(end - call.count, end)}
         for broker, reply in self.replies.items():
             for point in reply.points:
@@ -70,7 +72,7 @@ class ClusterSeries:
                     points[point.number][broker] = point
         recorded_samples = max(each.recorded_samples for each in self.replies.values())
         self.first_start_ms = None if recorded_samples > call.count * call.resolution else self._find_first_start()
-        """The start with which the history begins. None if the history is older than the call's points."""
+        """The time of the broker start at which recording began. None if that is before the requested points."""
         self._steps = list(self._make_steps(points.values()))
         if window_ms is not None:
             first = bisect_right(self.times_ms, window_ms[0] - self.step_ms)
@@ -112,8 +114,10 @@ class ClusterSeries:
             yield _Step(points, missing, lost, tuple(sorted((absent.difference(lost) | fenced) - joining)))
 
     def _is_joining(self, broker: int, at_ms: int, *, has_point: bool) -> bool:
-        """Whether a broker has its first start, and no other, in this point. It registers a moment before it starts to
-        record, so without a point the start may be a little later."""
+        """Whether a broker starts for the first time, and only once, during the point that begins at `at_ms`.
+
+        A broker registers a moment before it starts to record, so if it has no point, the start may be a little later.
+        """
         if (reply := self.replies.get(broker)) is None or not reply.starts_ms:
             return False
         first_ms, *later = reply.starts_ms
@@ -125,7 +129,7 @@ class ClusterSeries:
         return broker not in self.replies or at_ms <= self.replies[broker].intact_since_ms
 
     def list_starts(self) -> list[tuple[int, int]]:
-        """Returns times and brokers."""
+        """Returns the broker starts within the series, as sorted (time, broker id) pairs."""
         starts = [(at_ms, broker) for broker, reply in self.replies.items() for at_ms in reply.starts_ms]
         return sorted(each for each in starts if self.times_ms.start <= each[0] < self.times_ms.stop)
 
@@ -142,7 +146,7 @@ class ClusterSeries:
     # Topics.
 
     def sum_rates(self, read: Callable[[TopicValues], float]) -> Series:
-        """Returns a counter per second."""
+        """Returns the per-second rate of a topic counter, summed over all brokers."""
         return [self._sum_topics(step, lambda at, values: read(values) / at.duration_s) for step in self._steps]
 
     def sum_sizes(self) -> Series:
@@ -165,7 +169,11 @@ class ClusterSeries:
         return self._lags.totals
 
     def find_peak_lags(self) -> Mapping[str, Value]:
-        """A peak is partial if the group's lag was a lower bound at some time, or a lost history may have had it."""
+        """Returns each group's highest lag.
+
+        A peak is partial if the lag was only a lower bound at some time, or if a lost history may have had a higher
+        one.
+        """
         peaks = self._lags.peaks
         partial = {name for each in self.replies.values() for name in each.partly_withheld_groups}
         for step in self._steps:
@@ -213,7 +221,10 @@ class ClusterSeries:
         return found
 
     def _merge_lags(self, step: _Step) -> dict[str, float]:
-        """A group that has moved counts once."""
+        """Returns each group's lag at one point.
+
+        A group that moved between coordinators counts once, with its higher lag.
+        """
         merged: dict[str, float] = {}
         for broker, point in step.points.items():
             if point.groups is not None:
@@ -247,7 +258,7 @@ class ClusterSeries:
         return series
 
     def find_registered_brokers(self) -> set[int]:
-        """Returns those of the newest points, whether or not they run."""
+        """Returns the brokers that were registered at the newest points, whether or not they are running."""
         return {broker for each in self.replies.values() if each.points for broker in each.points[-1].brokers}
 
 

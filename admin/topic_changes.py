@@ -48,10 +48,11 @@ class _Reader(NamedTuple):
 
 
 def check_added_partitions(client: Client, added: Mapping[str, range | None]) -> dict[str, list[str]]:
-    """Returns warnings about the groups that may skip records in new partitions, by topic. Call it before the change.
+    """Returns warnings about groups that may skip records in new partitions, by topic. Call this before adding them.
 
     `added` has the numbers of each topic's new partitions, or None if they are not chosen yet. A Barnabas coordinator
-    commits their start for the groups that subscribe to the topic and have committed in it; this names the others."""
+    commits their start for the groups that subscribe to the topic and have committed in it; this names the others.
+    """
     if not added:
         return {}
     try:

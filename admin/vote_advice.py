@@ -26,7 +26,7 @@ def choose_new_voter(machines: Mapping[int, Machine], voters: Collection[int], c
 
 
 def suggest_new_vote(node: int | None, hosts: Mapping[int, str | None], *, is_generated: bool) -> tuple[str, str]:
-    """Returns where to run which command to make the node a voter; for None, a new machine."""
+    """Returns where to run which command to make `node` a voter. If `node` is None, the voter is a new machine."""
     if not is_generated:
         machine = "another machine" if node is None else f"the machine of node {node}"
         return (
@@ -39,6 +39,6 @@ def suggest_new_vote(node: int | None, hosts: Mapping[int, str | None], *, is_ge
 
 
 def describe_new_vote(node: int | None, hosts: Mapping[int, str | None], *, is_generated: bool) -> str:
-    """Returns that advice as part of a sentence."""
+    """Returns the advice of `suggest_new_vote` as part of a sentence."""
     place, command = suggest_new_vote(node, hosts, is_generated=is_generated)
     return f"run `{command}` {place}"

@@ -39,8 +39,11 @@ class VoterStatus(NamedTuple):
 
     @property
     def back(self) -> list[VoterKey]:
-        """The controllers whose current directory is not their voter directory. The quorum lists a stopped
-        observer for five minutes, so a replaced machine may be among the observers while its replacement votes."""
+        """The controllers that have returned with a new directory, while their lost directory is still the voter.
+
+        The quorum lists a stopped observer for five minutes, so a replaced machine may be among the observers while its
+        replacement votes.
+        """
         return sorted(each for each in self.observers if each.id in self.silent)
 
     def controller(self, seat: VoterKey) -> Controller:
@@ -48,7 +51,10 @@ class VoterStatus(NamedTuple):
         return Controller(*seat, self.endpoints.get(seat.id, {}))
 
     def check_can_add(self, new: VoterKey) -> None:
-        """Raises UnreachableError until it has caught up, and ClientError if the vote that it replaces is needed."""
+        """Checks that a controller can become a voter now.
+
+        Raises UnreachableError until it has caught up, and ClientError if the quorum needs the voter that it replaces.
+        """
         if new not in self.caught_up:
             raise UnreachableError(f"Controller {new.id} has not caught up with the quorum: is it running?")
         if new.id in self.voters:
@@ -103,8 +109,11 @@ def votes_of(client: Client) -> VoterStatus:
 
 
 def remove_vote(client: Client, node: int, votes: VoterStatus | None = None) -> None:
-    """Checks the majority immediately before the removal, because a question or a move may have taken hours. `votes`
-    must have been observed just now."""
+    """Removes a node from the voters, unless the quorum would lose its majority.
+
+    The majority is checked right before the removal, because a prompt or a move may have taken hours. If `votes` is
+    given, it must have been observed just now.
+    """
     votes = votes or observe_votes(client)
     if node in votes.voters:
         votes.check_majority(without=node)
@@ -121,7 +130,7 @@ def give_vote(client: Client, new: Controller) -> None:
 
 
 def _add_voter(client: Client, new: Controller) -> None:
-    """Performs the remaining steps. Raises UnreachableError if a retry may succeed."""
+    """Adds a voter, first removing any old voter with its id. Raises UnreachableError if a retry may succeed."""
     votes = votes_of(client)
     old = votes.voters.get(new.id)
     if old == new.seat:

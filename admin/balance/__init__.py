@@ -1,1 +1,4 @@
-"""Plans where replicas go, for `cluster rebalance` and `cluster decommission`. Only `observe.py` does I/O."""
+"""Plans and executes replica moves, for `cluster rebalance` and `cluster decommission`.
+
+Start with `planner.py`. Only `observe.py`, `executor.py` and `throttle.py` do I/O.
+"""

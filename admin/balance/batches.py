@@ -12,9 +12,9 @@ from admin.balance.observe import free_bytes
 from client.log_dirs import Directory
 
 PARTITIONS_MAX: Final = 200
-"""Limits the work that one batch causes for the controller, and the length of the throttle settings."""
+"""The most partitions in one batch of moves. This limits the controller's work and the throttle settings' length."""
 SMALL_BYTES: Final = 1_000_000
-"""A smaller partition is copied by one fetch, so it does not count against a broker's limit."""
+"""Partitions below this size do not count towards a broker's limit of moves, because one fetch copies them."""
 
 
 @dataclass(eq=False)

@@ -1,8 +1,7 @@
 """Executes the plan of a rebalance or a decommission, in batches and under a throttle.
 
 It stores nothing: after an interruption the cluster finishes the current batch, and the next run plans from the state
-that it finds. Before each batch it waits for all other moves, and drops the ones whose partitions have changed since
-they were planned.
+that it finds. Before each batch it waits for all other moves, and drops planned moves whose partitions have changed.
 """
 
 from __future__ import annotations
@@ -33,13 +32,16 @@ T = TypeVar("T")
 
 POLL_S: Final = 1.0
 ROUNDS_MAX: Final = 10
-"""How often a command plans again because the cluster has changed meanwhile."""
+"""The most times that a command plans again because the cluster has changed meanwhile."""
 PROPAGATION_S: Final = 15.0
 """How long the brokers may take to report the result of a move."""
 DELETION_S: Final = 120.0
 """How long to wait for the space of moved replicas. Brokers delete them after file.delete.delay.ms, 60 s by default."""
 _CANNOT_RELOCATE: Final = (ErrorCode.INVALID_TOPIC_EXCEPTION, ErrorCode.POLICY_VIOLATION)
-"""The topic's name is too long for the name of the copy, or the broker does not move this kind of log."""
+"""The errors with which a broker refuses to move a replica between its log directories.
+
+The topic's name is too long for the name of the copy, or the broker does not move this kind of log.
+"""
 
 
 class MoveError(ClientError):
@@ -47,7 +49,7 @@ class MoveError(ClientError):
 
 
 class Reporter(NamedTuple):
-    """How the executor tells the user what it does."""
+    """The callbacks through which the executor reports progress and errors."""
 
     say: Callable[[str], None]
     wait: Callable[..., None]
@@ -70,7 +72,7 @@ def retry(client: Client, attempt: Callable[[], T]) -> T:
 
 
 def missing_brokers(move: Move, alive: Collection[int]) -> set[int]:
-    """Returns the brokers that are down, and without which the move cannot end."""
+    """Returns the brokers that a move needs in order to finish, but that are down."""
     has_source = any(broker in alive for broker in move.before)
     return {*move.receivers, *(() if has_source else move.before)}.difference(alive)
 
@@ -104,7 +106,10 @@ class Executor:
         retry(client, lambda: throttle.end(client, reassignments(client), {}, topics))
 
     def run(self, layout: Layout, moves: Moves) -> bool:
-        """Returns False if moves were dropped or rejected, so that a new plan is needed. Raises ClientError."""
+        """Executes the moves in batches. Returns False if some were dropped or rejected, so a new plan is needed.
+
+        Raises ClientError.
+        """
         client = self._client
         alive = {broker for broker, each in layout.brokers.items() if each.is_alive}
         pending = dict(moves)
@@ -166,7 +171,10 @@ class Executor:
             self.remove_throttles()
 
     def _next_batch(self, moves: Moves) -> Moves:
-        """The plan ends within the disk usage limit. On the way, disks may use half of the space above that limit."""
+        """Returns the next moves that fit on the disks, waiting for space if necessary. Raises MoveError.
+
+        The finished plan respects the disk usage limit. Meanwhile, disks may use half of the space above that limit.
+        """
         until = time.monotonic() + DELETION_S
         limit = (1 + self._max_disk_usage) / 2
         while True:
@@ -188,7 +196,7 @@ class Executor:
             time.sleep(POLL_S)
 
     def _run_batch(self, batch: Moves) -> Moves:
-        """Returns the moves that were made."""
+        """Throttles and starts a batch of moves, waits for them, and returns the moves that were made."""
         client, rate = self._client, self._rate
         if rate is not None:
             for broker in retry(client, lambda: throttle.add(client, batch, rate)) - self._warned:
@@ -210,7 +218,10 @@ class Executor:
         return started
 
     def _start(self, batch: Moves) -> dict[TopicPartition, RefusedError]:
-        """The directories go first, so that brokers create new replicas in the right place."""
+        """Starts a batch of moves, and returns the errors of those that were rejected.
+
+        Log directories are assigned first, so that brokers create new replicas in the right place.
+        """
         client = self._client
         refused = {}
         receivers = {broker for move in batch.values() for broker in move.directories}
@@ -226,7 +237,10 @@ class Executor:
         return refused | (reassign(client, wanted, keeps_replication_factor=True) if wanted else {})
 
     def _verify(self, moves: Moves) -> None:
-        """Raises MoveError if a move has ended without its result, because starting it again would fight its owner."""
+        """Checks that the finished moves took effect, and raises MoveError if not.
+
+        Somebody else then cancelled or replaced a move, and starting it again would undo their change.
+        """
         until = time.monotonic() + PROPAGATION_S
         relocated = [name for name, move in moves.items() if move.relocated]
         while True:
@@ -245,7 +259,7 @@ class Executor:
             time.sleep(POLL_S / 5)
 
     def _elect(self, partitions: Collection[TopicPartition]) -> None:
-        """A replica that cannot lead now is left to the controller's periodic election."""
+        """Elects the preferred leaders. A replica that cannot lead yet is left to the periodic election."""
         client = self._client
         _, refused = retry(client, lambda: elect_leaders(client, partitions)) if partitions else ([], {})
         for name, error in refused.items():

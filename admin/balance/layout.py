@@ -16,12 +16,17 @@ class PlanError(Exception):
 
 class LogDir(NamedTuple):
     free_bytes: float
-    """The bytes that it can take before its disk reaches the usage limit. Negative above the limit, and infinite if
-    the broker does not report its disks."""
+    """The bytes that the directory can take before its disk reaches the usage limit.
+
+    Negative above the limit, and infinite if the broker does not report its disks.
+    """
     is_cordoned: bool = False
     is_offline: bool = False
     is_full: bool = False
-    """Whether it rejects records. Its `free_bytes` are then negative, and allow for its replicas catching up."""
+    """Whether the directory rejects writes for lack of space.
+
+    `free_bytes` is then negative, and includes what its replicas need to catch up.
+    """
 
     @property
     def is_usable(self) -> bool:
@@ -31,10 +36,10 @@ class LogDir(NamedTuple):
 class Broker(NamedTuple):
     rack: str | None
     directories: Mapping[str, LogDir]
-    """By path. Empty if the broker is down."""
+    """The broker's log directories, by path. Empty if the broker is down."""
     is_alive: bool = True
     host: str | None = None
-    """On the listener between brokers."""
+    """The host of the broker's inter-broker listener."""
 
     @property
     def accepts_replicas(self) -> bool:
@@ -48,14 +53,14 @@ class Broker(NamedTuple):
 class Partition(NamedTuple):
     replicas: Sequence[int]
     directories: Mapping[int, str]
-    """The log directory of each replica that its broker reports."""
+    """The log directory of each replica, by broker id, as far as the brokers report it."""
     size: int
-    """The bytes of its largest replica."""
+    """The size of the partition's largest replica, in bytes."""
     leader: int | None
     is_pinned: bool = False
-    """Whether a plan must leave it as it is."""
+    """Whether a plan must leave the partition unchanged."""
     can_relocate: bool = True
-    """Whether its replicas can move between the log directories of a broker."""
+    """Whether the partition's replicas can move between the log directories of a broker."""
 
 
 class Layout(NamedTuple):
@@ -72,7 +77,7 @@ class Layout(NamedTuple):
 
 
 class Move(NamedTuple):
-    """A partition that gets other replicas, other log directories, or only another leader."""
+    """A planned change of one partition: new replicas, new log directories, or only a new leader."""
 
     before: list[int]
     after: list[int]
@@ -92,7 +97,7 @@ class Move(NamedTuple):
 
     @property
     def receivers(self) -> list[int]:
-        """The brokers that write a copy."""
+        """The brokers that have to write a new copy of the partition."""
         return self.added + self.relocated
 
     @property
@@ -135,7 +140,10 @@ def directory_loads(layout: Layout) -> dict[tuple[int, str], Load]:
 
 
 def is_on_full_disk(layout: Layout, broker: int, paths: Mapping[int, str]) -> bool:
-    """Whether a broker's replica is in a full log directory. A broker with only such may not have created it."""
+    """Whether a broker's replica is in a full log directory.
+
+    A replica that is missing from `paths` counts if all the broker's directories are full: it may not exist yet.
+    """
     directories = layout.brokers[broker].directories if broker in layout.brokers else {}
     if broker in paths:
         return directories[paths[broker]].is_full

@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from admin.balance.replicas import allowed_difference
 
 Chain = list[tuple[int, int]]
-"""Partitions with their new leaders, from the end of the chain to its start."""
+"""A chain of leadership transfers as (partition, new leader) pairs, last transfer first."""
 
 
 def balance_leaders(
@@ -22,7 +22,10 @@ def balance_leaders(
     brokers: Collection[int],
     tolerance: float,
 ) -> None:
-    """Reorders the `changeable` ones of `replicas` in place. Only `brokers` gain or lose leaderships."""
+    """Evens out preferred leaders by reordering the replica lists of the `changeable` partitions in place.
+
+    Only `brokers` gain or lose leaderships.
+    """
     totals = dict.fromkeys(sorted(brokers), 0)
     by_topic: defaultdict[int, dict[int, int]] = defaultdict(lambda: dict.fromkeys(totals, 0))
     for each, topic in zip(replicas, topics, strict=True):
@@ -70,10 +73,10 @@ class _Search:
         totals: dict[int, int],
         is_allowed: Callable[[int, int], bool],
     ) -> None:
-        """Evens out `counts`; `totals` break ties."""
+        """Prepares a search that evens out the leaderships per broker in `counts`. `totals` break ties."""
         self._replicas, self._counts, self._totals, self._is_allowed = replicas, counts, totals, is_allowed
         self._shared: defaultdict[int, defaultdict[int, dict[int, None]]] = defaultdict(lambda: defaultdict(dict))
-        """The partitions by their leader and each of their followers."""
+        """The partitions that two brokers share, indexed by leader and then by follower."""
         for partition in partitions:
             self._index(partition)
 
@@ -102,7 +105,10 @@ class _Search:
                 self._shared[leader][follower][partition] = None
 
     def _find_chain(self, source: int) -> Chain:
-        """Returns a shortest chain to a broker with at least two leaderships fewer, or an empty one."""
+        """Returns the shortest chain of transfers from `source` to a broker with at least two fewer leaderships.
+
+        The chain is empty if there is none.
+        """
         counts, totals = self._counts, self._totals
         wanted = counts[source] - 2
         if min(counts.values()) > wanted:

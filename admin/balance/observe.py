@@ -19,7 +19,10 @@ from protocol.ids import TopicPartition
 
 class Observation(NamedTuple):
     layout: Layout
-    """A moving partition is shown at its destination. It is pinned, like one without a leader."""
+    """The current placement of replicas, with each moving partition shown at its destination.
+
+    Moving and leaderless partitions are pinned.
+    """
     running: Moves
     """The moves in progress, including the ones of other tools."""
     out_of_sync: set[TopicPartition]
@@ -34,7 +37,10 @@ class Observation(NamedTuple):
 
 
 def observe(client: Client, max_disk_usage: float) -> Observation:
-    """`max_disk_usage` is the share of a disk that a plan may fill. Raises ClientError."""
+    """Reads the cluster's replica placement, disk usage and running moves.
+
+    `max_disk_usage` is the share of a disk that a plan may fill. Raises ClientError.
+    """
     return client.retry(lambda: _observe(client, max_disk_usage))
 
 
@@ -88,7 +94,7 @@ def _log_dir(directory: Directory, sizes: Mapping[TopicPartition, int], max_disk
 def all_directories(
     client: Client, nodes: Iterable[int], partitions: Collection[TopicPartition] | None = None
 ) -> list[Directory]:
-    """Raises ClientError unless all of the brokers respond."""
+    """Describes the log directories of the given brokers. Raises ClientError unless all of them respond."""
     directories, failures = describe_log_dirs(client, sorted(nodes), partitions)
     for error in failures.values():
         raise error
@@ -112,7 +118,10 @@ def largest_sizes(directories: Iterable[Directory]) -> dict[TopicPartition, int]
 
 
 def running_moves(moving: Mapping[TopicPartition, Reassignment], directories: Collection[Directory]) -> Moves:
-    """Returns the reassignments, and the moves between log directories. The latter list only the brokers concerned."""
+    """Returns the moves in progress: reassignments, and moves between log directories.
+
+    A move between directories lists only the brokers that perform it.
+    """
     sizes = largest_sizes(directories)
     moves = {
         partition: Move(

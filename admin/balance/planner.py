@@ -21,7 +21,7 @@ from common.quantities import pluralize, size_text
 
 TOLERANCE: Final = 0.1
 NEGLIGIBLE: Final = 0.005
-"""A partition below this share of the mean size is balanced by count alone."""
+"""A partition smaller than this fraction of the mean size is balanced by count alone."""
 
 
 def plan_rebalance(layout: Layout, tolerance: float = TOLERANCE) -> Moves:
@@ -75,7 +75,10 @@ def plan_decommission(layout: Layout, leaving: Collection[int], directory: str |
 
 
 def is_in(layout: Layout, broker: int, paths: Mapping[int, str], directory: str | None) -> bool:
-    """Whether a broker's replica is in a log directory; None stands for all. An offline one reports no replicas."""
+    """Whether a broker's replica is in the given log directory. A `directory` of None matches all.
+
+    An offline directory reports no replicas, so an unreported replica is assumed to be in it.
+    """
     if directory is None or paths.get(broker) == directory:
         return True
     return broker not in paths and layout.brokers[broker].directories[directory].is_offline
@@ -92,7 +95,7 @@ def _why_unusable(broker: Broker) -> str:
 
 
 class _Planner:
-    """An assignment that is being changed. Partitions are indexes, in order of size."""
+    """The replica assignment that a plan changes step by step. Partitions are referred to by index, smallest first."""
 
     def __init__(self, layout: Layout, tolerance: float, leaving: Collection[int] = ()) -> None:
         self._layout, self._tolerance, self._leaving = layout, tolerance, leaving
@@ -118,7 +121,7 @@ class _Planner:
             for broker, each in layout.brokers.items()
             if any(one.is_offline for one in each.directories.values())
         }
-        """A broker starts no move between its directories while one of them is offline."""
+        """The brokers with an offline log directory, which start no moves between their directories."""
         self._bytes: Counter[int] = Counter()
         self._counts: Counter[int] = Counter()
         for each in self.partitions:
@@ -159,7 +162,7 @@ class _Planner:
     # Balancing.
 
     def spread(self, changeable: Iterable[int]) -> bool:
-        """Moves replicas that share a machine or a rack to others. Returns whether one moved."""
+        """Spreads replicas that share a machine or rack over more of them. Returns whether any replica moved."""
         has_moved = False
         for partition in changeable:
             while (move := self._choose_spreading_move(partition)) is not None:
@@ -201,8 +204,10 @@ class _Planner:
         ).run()
 
     def _free_weights(self) -> list[float]:
-        """Returns each broker's free bytes, plus those of the replicas that count as empty. Free and used bytes then
-        have a constant sum, so the brokers' targets are the same before and after a plan."""
+        """Returns each broker's free bytes, counting replicas of negligible size as free space.
+
+        Free and used bytes then have a constant sum, so the brokers' targets are the same before and after a plan.
+        """
         free = {broker: sum(paths.values()) for broker, paths in self._free.items()}
         for partition, weight in enumerate(self._weights):
             if weight:
@@ -212,7 +217,7 @@ class _Planner:
         return list(free.values())
 
     def balance_directories(self, is_movable: Callable[[int, int], bool]) -> bool:
-        """Returns whether a replica moved."""
+        """Evens out the replicas among each broker's log directories. Returns whether any replica moved."""
         held: dict[int, list[int]] = {each: [] for each in self._brokers if len(self._free[each]) > 1}
         for partition, paths in enumerate(self._paths if held else ()):
             for broker, path in paths.items():
@@ -288,7 +293,7 @@ class _Planner:
         return bool(targets)
 
     def demote_full_replicas(self) -> None:
-        """The preferred replica of a moved partition is elected afterwards, so it must have space."""
+        """Changes the preferred replica of each moved partition if it is on a full disk, because it will be elected."""
         for partition, replicas in enumerate(self._replicas):
             is_moved = self.is_reassigned(partition) or self._paths[partition] != self.partitions[partition].directories
             if is_moved and self._is_on_full_disk(partition, replicas[0]):
@@ -308,7 +313,10 @@ class _Planner:
         return is_possible
 
     def replace(self, partition: int, sources: list[int]) -> None:
-        """Moves these replicas to the least loaded brokers that keep the partition's spread. Raises PlanError."""
+        """Moves the replicas on `sources` to the least loaded brokers, keeping their spread over machines and racks.
+
+        Raises PlanError.
+        """
         name, old = self._names[partition], self.partitions[partition]
         others = [each for each in self._brokers if each not in old.replicas]
         if len(others) < len(sources):
@@ -357,7 +365,7 @@ class _Planner:
                 )
 
     def _explain(self, partition: int) -> str:
-        """Returns a sentence for each broker that has no replica of the partition, and cannot take one."""
+        """Returns text that explains why each broker without a replica of the partition cannot take one."""
         sentences = []
         for broker, each in sorted(self._layout.brokers.items()):
             if broker in self.partitions[partition].replicas or broker in self._replicas[partition]:

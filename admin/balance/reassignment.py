@@ -45,7 +45,7 @@ def plan(
 
 
 _HOLE = -1
-"""Stands for a replica that has no broker yet."""
+"""The placeholder in a replica list for a replica that has no broker yet."""
 
 
 class _Planner:
@@ -57,7 +57,7 @@ class _Planner:
         self._load = dict.fromkeys(brokers, 0)
 
     def keep(self, partition: TopicPartition, present: Sequence[int], count: int) -> None:
-        """Notes the replicas that can stay."""
+        """Starts a partition's new list of `count` replicas with those that can stay, and placeholders for the rest."""
         staying = [broker for broker in present if broker in self._load]
         while len(staying) > count:
             staying.remove(self._dispensable(staying))
@@ -115,7 +115,7 @@ class _Planner:
                     has_changed = True
 
     def _move_one(self, source: int, target: int) -> bool:
-        """Moves one replica, preferably of the topic of which the target has the fewest."""
+        """Moves one replica from `source` to `target`, if possible, preferring topics that the target has few of."""
         held = self._held[source]
         for topic in sorted(held, key=lambda topic: self._count(target, topic) - len(held[topic])):
             for partition in held[topic]:

@@ -20,11 +20,11 @@ from itertools import islice
 from typing import Final
 
 MIN_BAND_BYTES: Final = 1_000_000
-"""Smaller differences never justify a move."""
+"""Size differences between brokers or directories below this many bytes never justify a move."""
 MIN_GAIN: Final = 0.05
-"""A step must bring both bins closer to each other by this share of the bytes that it copies."""
+"""The least gain for which a move is made: the improvement in balance, as a fraction of the bytes copied."""
 SWAP_CANDIDATES: Final = 24
-"""How many replicas of each side are tried for a swap."""
+"""How many replicas of the source and of the target are tried when looking for a swap."""
 
 Transfer = Callable[[int, int, int], int]
 """Moves up to a number of replicas from a source to a target, and returns how many it moved."""
@@ -41,8 +41,11 @@ class ReplicaBalancer:
         can_move: Callable[[int, int, int], bool],
         move: Callable[[int, int, int], None],
     ) -> None:
-        """`sizes` and `topics` are by partition, and `free_bytes` by bin. `replicas` are (partition, bin, whether it
-        may move), sorted by partition. The functions take a partition, a source and a target."""
+        """Prepares to balance replicas among bins (brokers or log directories).
+
+        `sizes` and `topics` are indexed by partition, and `free_bytes` by bin. `replicas` are (partition, bin, whether
+        it may move), sorted by partition. `can_move` and `move` take a partition, a source and a target.
+        """
         self._sizes, self._topics, self._tolerance = sizes, topics, tolerance
         self._can_move, self._on_move = can_move, move
         self._bins = range(len(free_bytes))
@@ -143,7 +146,10 @@ class ReplicaBalancer:
         return self._transfer(self._movable[source], source, target, most)
 
     def _transfer(self, candidates: list[int], source: int, target: int, most: int) -> int:
-        """Prefers the size with which the bytes and the counts of the two bins become even at the same time."""
+        """Moves up to `most` replicas from `source` to `target`, and returns how many moved.
+
+        It prefers the size that evens out the bytes and the counts of the two bins at the same time.
+        """
         ideal = (self._excess[source] - self._excess[target]) / max(self._counts[source] - self._counts[target], 1)
         largest = self._allowed_bytes(source, target)
         moved = 0
@@ -270,7 +276,7 @@ class ReplicaBalancer:
 
 
 def allowed_difference(total: int, bins: int, tolerance: float) -> int:
-    """Returns by how much the counts of two bins may differ."""
+    """Returns by how much the replica or leader counts of two brokers or directories may differ."""
     return max(int(tolerance * total / bins), 1)
 
 

@@ -50,7 +50,7 @@ _RATE_MARK: Final = 7_613
 
 
 def _is_of(lists: ThrottledReplicas, copies: Copies) -> bool:
-    """Whether the lists belong to a reassignment: set by this command, or by Kafka's tool for these moves."""
+    """Whether a topic's throttled replica lists were set for a reassignment, by us or by Kafka's tool for `copies`."""
     return lists.is_marked or (
         bool(copies)
         and all(
@@ -78,7 +78,7 @@ def set_rates(client: Client, brokers: Collection[int], keys: Sequence[str], rat
 
 
 def marked_rate(rate: int) -> int:
-    """Returns the highest marked rate that is not above `rate`."""
+    """Rounds a throttle rate down so that it ends in the four digits that mark it as set by our commands."""
     return rate - (rate - _RATE_MARK) % _RATE_MODULUS
 
 
@@ -118,7 +118,7 @@ def add(client: Client, moves: Moves, rate: int) -> set[int]:
 
 
 def change_rate(client: Client, rate: int | None) -> None:
-    """Changes or removes the marked rates, so that the moves of an interrupted run follow the new run's options."""
+    """Changes or removes the throttle rates that our commands set, so that leftover moves follow the new options."""
 
     def change(broker: int) -> None:
         if marked := _rates(client, broker)[0]:
@@ -135,7 +135,7 @@ def topics_with_own_lists(client: Client, topics: Collection[str]) -> set[str]:
 
 
 def _rates(client: Client, broker: int) -> tuple[set[str], set[str]]:
-    """Returns the keys of a broker's marked rates, and of its other ones."""
+    """Returns the keys of a broker's throttle rates: those set by our commands, and all others."""
     resource = Resource(BROKER, str(broker))
     entries = describe_configs(client, [resource], keys=[*RATES, DIRECTORY_RATE])[resource]
     marked = {
@@ -236,7 +236,7 @@ def why_left(broker: int) -> str:
 
 
 def _lists(client: Client, topics: Collection[str]) -> dict[str, ThrottledReplicas]:
-    """Returns the lists of the topics that have any."""
+    """Returns the throttled replica lists of each topic that has any."""
     found = describe_configs(client, [Resource(TOPIC, topic) for topic in topics], keys=REPLICAS)
     own = {
         resource.name: {entry.name: entry.value or "" for entry in entries if entry.config_source == _OF_TOPIC}

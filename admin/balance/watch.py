@@ -15,7 +15,7 @@ from protocol.ids import TopicPartition
 CHECKS: Final = 3
 """How many checks in a row must find something to move. Sizes jump whenever retention deletes a segment."""
 COOLDOWN_CHECKS: Final = 60
-"""For how many checks a partition stays where it was copied to."""
+"""The number of checks for which a partition is not moved again after it was copied."""
 
 
 class WatchPolicy:
@@ -36,5 +36,5 @@ class WatchPolicy:
         return moves
 
     def skip(self) -> None:
-        """Notes a check at which the cluster was not ready."""
+        """Records that a check was skipped because the cluster was not ready, which restarts the count of checks."""
         self._streak = 0

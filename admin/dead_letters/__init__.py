@@ -1,1 +1,4 @@
-"""The dead letter topics of share groups: checking that they work, reading them, and replaying their records."""
+"""The dead letter topics of share groups: checking that they work, reading them, and replaying their records.
+
+Start with `letters.py`.
+"""

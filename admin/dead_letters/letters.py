@@ -38,7 +38,7 @@ from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.records.record import Record
 
 PROGRESS_TOPIC: Final = REPLAYS_TOPIC
-"""The topic that all groups share."""
+"""The replay progress topic that all groups share."""
 _GROUP_CHARACTERS_MAX: Final = 200
 READ_TIMEOUT_S: Final = 30.0
 _PROGRESS_CONFIGS: Final = {"cleanup.policy": "compact", "segment.bytes": str(16 << 20)}
@@ -48,7 +48,7 @@ _END: Final = itemgetter(1)
 class DeadLetter(NamedTuple):
     partition: TopicPartition
     record: Record
-    """The letter itself, in that partition of the dead letter topic."""
+    """The record in the dead letter topic."""
     source: TopicPartition
     source_offset: int
     deliveries: str
@@ -58,12 +58,12 @@ class DeadLetter(NamedTuple):
 
     @property
     def has_copy(self) -> bool:
-        """A group that copies nothing writes neither key nor value."""
+        """Whether the dead letter contains the original record. If copying is off, it has neither key nor value."""
         return self.value_missing is None and (self.record.key is not None or self.record.value is not None)
 
 
 def parse_letter(group: str, partition: TopicPartition, record: Record) -> DeadLetter | None:
-    """Returns None for a letter of another group, and for any other record."""
+    """Parses a record as a dead letter of `group`. Returns None for another group's letter or any other record."""
     headers = {name: bytes(value or b"").decode("utf-8", "surrogateescape") for name, value in record.headers}
     names = "group", "topic", "partition", "offset", "delivery.count", "message"
     owner, topic, number, offset, deliveries, cause = (headers.get(HEADER_PREFIX + name, "") for name in names)
@@ -101,11 +101,14 @@ class OffsetRanges:
 class _Progress(msgspec.Struct):
     ranges: list[tuple[int, int]] = []
     newest_ms: int = -1
-    """The highest timestamp that was read. A newer record in these ranges has replaced one that the log has lost."""
+    """The highest timestamp that was read. A newer record within `ranges` reuses an offset that the log had lost."""
 
 
 def name_progress_topic(group: str) -> str:
-    """A digest keeps groups apart whose names would be invalid for a topic, or could collide by `_` or letter case."""
+    """Returns the name of the topic that stores a group's replay progress.
+
+    A digest is added if the group's name is invalid for a topic, or could collide by `_` or letter case.
+    """
     name = re.sub(r"[^a-zA-Z0-9.-]", "_", group)[:_GROUP_CHARACTERS_MAX]
     if name != group.lower() or "_" in name:
         name += "-" + sha256(group.encode("utf-8", "surrogateescape")).hexdigest()[:8]
@@ -128,7 +131,7 @@ class DeadLetterQueue:
             raise ClientError(f"Group {group} has no dead letter topic (`{setting} {TOPIC_NAME}=TOPIC`)")
         self.client, self.group, self.topic = client, group, name
         self.offsets = log_ranges(client, name)
-        """The offsets of each partition at this moment. A record that fails again gets a later one."""
+        """The offset range of each partition when the queue was opened. Records that fail again lie beyond it."""
         if not self.offsets:
             raise ClientError(f"The dead letter topic {name} of group {group} does not exist")
         self.done = {each: OffsetRanges() for each in self.offsets}
@@ -137,9 +140,9 @@ class DeadLetterQueue:
         self._topic_id = _topic_id(client, name)
         self._own_topic = name_progress_topic(group)
         self._progress_topics = [PROGRESS_TOPIC, self._own_topic]
-        """The topics that have not refused this user."""
+        """The progress topics to which this user has not been denied access."""
         self._stored: dict[str, dict[TopicPartition, _Progress]] = {}
-        """The progress that each existing topic had at first."""
+        """The replay progress that was loaded at the start, for each progress topic that exists."""
         self._use_progress_topics(self._load_progress)
 
     def unfinished(self) -> Iterator[DeadLetter]:
@@ -168,11 +171,11 @@ class DeadLetterQueue:
         return sorted(filter(None, found), key=lambda each: (each.record.timestamp, each.record.offset), reverse=True)
 
     def _key(self, partition: TopicPartition) -> bytes:
-        """A topic that is deleted and created again has another id, and so no progress."""
+        """Returns the key of a partition's progress record. It has the topic id, so a recreated topic starts afresh."""
         return f"{self._topic_id}:{partition.partition}:{self.group}".encode("utf-8", "surrogateescape")
 
     def _use_progress_topics(self, use: Callable[[str], None]) -> None:
-        """Raises RefusedError only if the user may use none of them."""
+        """Calls `use` for each progress topic that the user may access. Raises RefusedError if all deny access."""
         for topic in list(self._progress_topics):
             try:
                 use(topic)
@@ -200,7 +203,7 @@ class DeadLetterQueue:
             self._newest_ms[partition] = max(self._newest_ms[partition], progress.newest_ms)
 
     def copy_shared_progress(self, producer: Producer) -> None:
-        """Gives the group's own topic the progress that only the shared one has, so that the application sees it."""
+        """Copies replay progress from the shared topic to the group's own, so that the application can see it."""
         own = self._stored.get(self._own_topic, {})
         for partition, progress in self._stored.get(PROGRESS_TOPIC, {}).items():
             if own.get(partition) != progress and self._own_topic in self._progress_topics:
@@ -236,7 +239,7 @@ def _topic_id(client: Client, name: str) -> str:
 
 
 def log_ranges(client: Client, topic: str) -> dict[TopicPartition, range]:
-    """Returns the offsets of all partitions. A missing topic has none."""
+    """Returns the range of offsets in each partition of a topic. The result is empty if the topic is missing."""
     partitions = sorted(leaders(client, [topic]))
     starts, ends = offsets_at(client, partitions, EARLIEST), offsets_at(client, partitions, LATEST)
     return {each: range(starts[each], ends[each]) for each in partitions}

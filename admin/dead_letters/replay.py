@@ -32,9 +32,9 @@ CLOCK_SKEW_MS: Final = 3_600_000
 class Origin(Enum):
     ORIGINAL = "original"
     COPY = "copy"
-    """The letter's copy of key and value. The headers are lost."""
+    """The dead letter's copy of the key and value is replayed, without the original headers."""
     DUPLICATE = "duplicate"
-    """Brokers write a letter at least once. The record is sent for the first one."""
+    """The dead letter duplicates an earlier one, since brokers write them at least once. Only the first is replayed."""
 
 
 class ReplayResult(NamedTuple):
@@ -45,7 +45,7 @@ class ReplayResult(NamedTuple):
 
 
 class TimeRange(NamedTuple):
-    """The times at which letters were written. `until_ms` is exclusive."""
+    """The time range in which the selected dead letters were written. `until_ms` is exclusive."""
 
     since_ms: int | None = None
     until_ms: int | None = None
@@ -67,7 +67,10 @@ class Replay:
         is_dry_run: bool = False,
         chosen: Collection[tuple[int, int]] | None = None,
     ) -> None:
-        """`chosen` has the partitions and offsets of letters in the dead letter topic; None stands for all."""
+        """Prepares the replay of the dead letters written within `times`.
+
+        `chosen` limits it to these (partition, offset) pairs of the dead letter topic. None selects all.
+        """
         self._chosen = chosen
         self._queue = queue
         self._client = queue.client
@@ -78,14 +81,17 @@ class Replay:
         self._sent: set[tuple[TopicPartition, int, int]] = set()
 
     def pending(self) -> Iterator[DeadLetter]:
-        """Yields the chosen letters in the range of time that have not been replayed."""
+        """Yields the selected dead letters that have not been replayed yet."""
         for letter in self._queue.unfinished():
             is_chosen = self._chosen is None or (letter.partition.partition, letter.record.offset) in self._chosen
             if is_chosen and self._times.has(letter.record.timestamp):
                 yield letter
 
     def run(self) -> Iterator[ReplayResult]:
-        """Raises ClientError if a topic cannot be read, or the progress cannot be saved."""
+        """Replays the pending dead letters, and yields a result for each.
+
+        Raises ClientError if a topic cannot be read, or the progress cannot be saved.
+        """
         is_first = True
         for letters in _chunks(self.pending()):
             partition = letters[0].partition
@@ -137,7 +143,10 @@ class Replay:
 
 
 def _choose(letter: DeadLetter, original: Record | None) -> tuple[Origin | None, NewRecord | None]:
-    """After a truncation, or in a topic that was created again, another record may have the letter's offset."""
+    """Chooses whether to replay the original record, the dead letter's copy, or nothing.
+
+    After a truncation, or in a recreated topic, a different record may be at the original's offset.
+    """
     copy, partition = letter.record, letter.source.partition
     if original is not None:
         is_same = (original.key, original.value) == (copy.key, copy.value)
@@ -147,7 +156,7 @@ def _choose(letter: DeadLetter, original: Record | None) -> tuple[Origin | None,
 
 
 def _chunks(letters: Iterator[DeadLetter]) -> Iterator[list[DeadLetter]]:
-    """All letters of a chunk are from one partition."""
+    """Splits dead letters into chunks of limited size, each from a single partition."""
     chunk: list[DeadLetter] = []
     size = 0
     for letter in letters:
@@ -161,7 +170,7 @@ def _chunks(letters: Iterator[DeadLetter]) -> Iterator[list[DeadLetter]]:
 
 
 def find_originals(client: Client, letters: Sequence[DeadLetter]) -> Iterator[tuple[TopicPartition, Record]]:
-    """Yields the letters' records that are still in their logs, and that the user may read."""
+    """Yields the original records of dead letters, if they are still in the log and the user may read them."""
     for topic in {each.source.topic for each in letters}:
         with suppress(RefusedError):
             for source, offsets in log_ranges(client, topic).items():

@@ -41,14 +41,14 @@ class DeadLetterTopic(msgspec.Struct, kw_only=True):
 
     @property
     def warnings(self) -> list[str]:
-        """For a command that names the topic. They are no errors, because the topic may be created afterwards."""
+        """Warnings for a command that configures this topic. They are not errors, because it may be created later."""
         if self.refusal is not None:
             return [f"the dead letter topic {self.topic} cannot be checked: {self.refusal}"]
         return [f"dead letters will be lost, because {self.problem}"] if self.problem else []
 
 
 class PlannedSettings(NamedTuple):
-    """Settings that are about to be applied. With `topic`, a missing topic will be created."""
+    """Settings that are about to be applied. If `topic` is set, the topic will be created with those settings."""
 
     cluster: Mapping[str, str] = {}
     topic: Mapping[str, str] | None = None
@@ -94,7 +94,10 @@ def _check_topic(client: Client, name: str, planned: PlannedSettings) -> DeadLet
 
 
 def _describe_rules(client: Client) -> dict[str, str | None]:
-    """Apache Kafka shows them only to a user who may read all settings of a broker."""
+    """Returns the broker settings that govern dead letter topics.
+
+    Apache Kafka shows them only to a user who may read all settings of a broker.
+    """
     if rules := _describe(client, Resource(BROKER, ""), DEAD_LETTER_RULES_KEY):
         return rules
     return _describe(client, Resource(BROKER, str(min(client.view().nodes))), PREFIX, AUTO_CREATE)

@@ -1,4 +1,4 @@
-"""Checks each node of a generated cluster at the addresses that applications use. It writes no records.
+"""Checks each node of a `barnabas init` cluster at the addresses that applications use, without writing records.
 
 The administrator's own connection uses another port and a certificate, so it works while applications are locked out.
 """
@@ -35,7 +35,10 @@ from protocol.sasl.scram import SCRAM_SHA_512
 
 WAKE_INTERVAL_S: Final = 3600.0
 PASSWORD_RETRY_S: Final = 86_400.0
-"""Frequent attempts with a refused password would fill the node's log, and look like a locked-out application."""
+"""How long to wait before trying a rejected password again.
+
+Frequent attempts would fill the node's log, and look like a locked-out application.
+"""
 
 
 @dataclass
@@ -53,7 +56,10 @@ class NodeHistory:
         return password != self.refused_password or now_s - self.refused_s >= PASSWORD_RETRY_S
 
     def is_registry_due(self, status: RegistryStatus, now_s: float) -> bool:
-        """A failure is checked again each time, because a stored one would outlast the watcher's hold."""
+        """Whether the node's schema registry should be checked now.
+
+        A failed check is always repeated: a cached failure would last long enough for the watcher to report it.
+        """
         if status.is_running or status.is_failing or (self.registry is not None and self.registry.is_problem):
             return True
         by_anyone_s = math.inf if status.checked_ago_s is None else status.checked_ago_s
@@ -64,7 +70,10 @@ class AccessChecker:
     def __init__(
         self, properties: Mapping[str, str], histories: dict[int, NodeHistory] | None, *, is_on_node: bool
     ) -> None:
-        """`properties` are the caller's own. A watcher passes the same `histories` to each check."""
+        """Creates a checker that uses the caller's client `properties`.
+
+        A watcher passes the same `histories` to each check. A one-time check passes None.
+        """
         self._properties = properties
         self._is_watching = histories is not None
         self._histories = {} if histories is None else histories
@@ -75,7 +84,10 @@ class AccessChecker:
         self._password = password if user == ADMIN_USER and password else None
 
     def collect(self, snapshot: Snapshot, accesses: Mapping[int, ClientAccess | None], own: Outgoing) -> None:
-        """`accesses` has the results of `ask_access`, by broker. `own` has the trust store of the client."""
+        """Checks each broker's client listener and schema registry, and stores the results in the snapshot.
+
+        `accesses` has the results of `ask_access`, by broker. `own` provides the client's trust store.
+        """
         for removed in self._histories.keys() - {each.id for each in snapshot.brokers}:
             del self._histories[removed]
         has_schemas = _can_serve_schemas(snapshot)
@@ -160,12 +172,15 @@ class AccessChecker:
         return self._password if self._password and history.may_try(self._password, time.monotonic()) else None
 
     def _is_local(self, broker: Broker) -> bool:
-        """On another computer, a local address is the end of a tunnel, which may not have all ports."""
+        """Whether the broker runs on this machine.
+
+        On a machine that is not a node, a local address is the end of a tunnel, which may not forward all ports.
+        """
         return self._is_on_node and is_local_host(broker.host)
 
 
 def ask_access(client: Client, broker: Broker) -> ClientAccess | None:
-    """Returns None for a release before 0.5."""
+    """Asks a broker how applications reach it. Returns None for a broker older than release 0.5."""
     return next(iter(ask_status(client, broker.id, CLIENT_ACCESS.key, CLIENT_ACCESS.type)), None)
 
 

@@ -26,11 +26,14 @@ from protocol.schema import UnsupportedVersionError
 CLIENT_ID: Final = "barnabas-doctor"
 LOGIN_TIMEOUT_S: Final = 10.0
 REGISTRY_TIMEOUT_S: Final = 25.0
-"""It includes the start of the registry's process."""
+"""The timeout of a schema registry check, which includes the time to start the registry's process."""
 
 
 def probe_listener(address: Address, security: Outgoing, via: Address | None = None) -> AccessProbe:
-    """Connects to `via` if it is given, but verifies the certificate for `address`."""
+    """Connects and logs in to a client listener, and returns the outcome.
+
+    If `via` is given, it connects there, but still verifies the certificate for `address`.
+    """
     try:
         connected = open_connection(via or address, lambda: STEP_S)
     except (OSError, UnicodeError) as error:
@@ -48,7 +51,10 @@ def probe_listener(address: Address, security: Outgoing, via: Address | None = N
 
 
 def probe_registry(address: Address, tls: Callable[[], ssl.SSLContext] | None, login: str | None) -> AccessProbe:
-    """`login` is the header Authorization, which is sent only with TLS. The registry checks itself without it too."""
+    """Sends a health request to a schema registry, and returns the outcome.
+
+    `login` is the Authorization header, which is sent only over TLS. The registry checks itself even without it.
+    """
     try:
         open_connection(address, lambda: STEP_S).close()  # A firewall must not cost the long timeout.
     except (OSError, UnicodeError) as error:

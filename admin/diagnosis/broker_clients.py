@@ -25,11 +25,14 @@ from protocol.messages.metadata import MetadataResponse
 T = TypeVar("T")
 
 SHORT_TIMEOUT_S: Final = 1.0
-"""For the requests that follow a timeout."""
+"""The timeout for further requests after one has already timed out."""
 
 
 class BrokerClients:
-    """Call `bootstrap` first, and then fill in the snapshot's brokers and their probes."""
+    """One client for each broker of a snapshot, to query them concurrently.
+
+    Call `bootstrap` first, and then fill in the snapshot's brokers and their probes.
+    """
 
     def __init__(self, snapshot: Snapshot, settings: Settings) -> None:
         self._snapshot = snapshot
@@ -39,7 +42,7 @@ class BrokerClients:
         self._clients: dict[int, Client] = {}
         self._timed_out: set[int] = set()
         self.probed: dict[Address, Connection] = {}
-        """The connections that probes have left open. Each saves a login."""
+        """The connections left open by probes. Reusing them avoids another login."""
 
     def __enter__(self) -> BrokerClients:
         return self

@@ -47,7 +47,10 @@ class _AnyBacklog(msgspec.Struct):
 
 
 def ask_statuses(client: Client, broker: Broker) -> None:
-    """Asks for the statuses that a request must name. A broker leaves out the keys that it does not know."""
+    """Fetches the broker statuses that DescribeConfigs returns only on request, and stores them in `broker`.
+
+    A broker leaves out the keys that it does not know.
+    """
     wanted = [each for each in STATUSES if each.is_for_doctor]
     named = [each for each in wanted if each.selection is Selection.NAMED]
     alone = ([each] for each in wanted if each.selection is Selection.ALONE)
@@ -71,7 +74,7 @@ def _ask(client: Client, broker: Broker, statuses: Sequence[Status[Any]]) -> Non
 
 
 def read_statuses(broker: Broker, entries: Iterable[Entry]) -> None:
-    """Stores the statuses among the entries of DescribeConfigs."""
+    """Finds the status entries in a DescribeConfigs response, and stores them in `broker`."""
     for entry in entries:
         status = find_status(entry.name)
         if status is not None and not status.is_prefix:
@@ -98,7 +101,7 @@ def ask_progress(client: Client, broker: Broker) -> tuple[list[GroupLag], list[B
 
 
 def _keep_unknown(broker: Broker, name: str, report: Report[Any]) -> Any:
-    """Stores the unknown parts of a report, and returns the known ones."""
+    """Returns the parts of a report that this release understands, and stores the rest in `broker`."""
     for row in report.unknown_rows:
         if not _add_unknown_kind(broker, name, row):
             broker.unknown.setdefault(name, f"this release cannot read {_format_json(row)}")
@@ -108,7 +111,7 @@ def _keep_unknown(broker: Broker, name: str, report: Report[Any]) -> Any:
 
 
 def _add_unknown_kind(broker: Broker, name: str, row: Any) -> bool:
-    """Returns False if the row does not even say whether it is a problem."""
+    """Records a report row of an unknown kind. Returns False if not even its basic fields can be read."""
     data = _format_json(row)
     try:
         if name == BACKLOGS:

@@ -50,7 +50,7 @@ from protocol.extensions.series_call import MINUTES, POINTS_KEPT, QUARTERS, Read
 TOPICS_AT_ONCE: Final = 500
 GROUPS_MAX: Final = 500
 LOG_BYTES_MAX: Final = 32 << 20
-"""Only this much of the end of each log file is included."""
+"""The most bytes that a bundle includes from the end of each log file."""
 _GZIP: Final = b"\x1f\x8b"
 
 
@@ -73,7 +73,7 @@ class Bundle:
         self._add(name, self.redactor.text(text).encode("utf-8", "backslashreplace"), what)
 
     def add_part(self, name: str, make: Callable[[], object], what: str) -> None:
-        """Adds the result of `make`, or the reason why it failed."""
+        """Adds the result of `make` to the bundle as a JSON file, or notes why it failed."""
         try:
             outcome = make()
         except ClientError as error:
@@ -81,7 +81,7 @@ class Bundle:
         self.add_outcome(name, outcome, what)
 
     def add_outcome(self, name: str, outcome: object, what: str) -> None:
-        """Adds a value, or a ClientError as the reason why it is missing."""
+        """Adds a value to the bundle as a JSON file. For a ClientError, notes why the file is missing instead."""
         if isinstance(outcome, ClientError):
             self.missing.append(f"{name}: {outcome}")
         else:

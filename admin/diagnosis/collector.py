@@ -79,7 +79,7 @@ from protocol.messages.describe_quorum import DescribeQuorumResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 
 RETRY_TIMEOUT_S: Final = 5.0
-"""How long a part is retried after a retriable error."""
+"""How long one part of the snapshot is retried after a retriable error."""
 CONFIGS: Final = frozenset(
     {
         "offsets.topic.replication.factor",
@@ -120,7 +120,8 @@ class SnapshotCollector:
         is_bootstrap_generated: bool = False,
         access: AccessChecker | None = None,
     ) -> None:
-        """`pages` are HTTP addresses of nodes. `progress` receives the number of completed STEPS.
+        """Prepares a collection. `pages` are HTTP addresses of nodes. `progress` receives the number of completed
+        STEPS.
 
         Generated bootstrap addresses may name machines that have since been replaced, so one that responds is enough.
         """
@@ -140,7 +141,10 @@ class SnapshotCollector:
     STEPS: Final = 21
 
     def run(self, *, reads_rebalances: bool = True) -> Snapshot:
-        """Reading past rebalances from `__consumer_offsets` costs more than all other parts together."""
+        """Collects and returns the snapshot.
+
+        `reads_rebalances` also reads past rebalances from `__consumer_offsets`, which costs more than all the rest.
+        """
         with BrokerClients(self.snapshot, self._settings) as clients:
             if self._reach_cluster(clients):
                 self._ask_parts(clients, reads_rebalances)
@@ -148,7 +152,7 @@ class SnapshotCollector:
         return self.snapshot
 
     def _reach_cluster(self, clients: BrokerClients) -> bool:
-        """Returns whether the cluster can be asked for its state."""
+        """Probes the cluster's addresses and loads its metadata. Returns whether further requests are possible."""
         snapshot = self.snapshot
         snapshot.own_certificates = [CertificateExpiry("", *each) for each in self._settings.security.find_expiries()]
         tried = probe_all(self._bootstrap, self._settings, clients.probed)
@@ -175,7 +179,10 @@ class SnapshotCollector:
         return True
 
     def _ask_parts(self, clients: BrokerClients, reads_rebalances: bool) -> None:
-        """The brokers' own parts come early, so that those of the cluster go to a broker that has just responded."""
+        """Collects each part of the snapshot in turn.
+
+        Per-broker parts come first, so that cluster-wide requests go to a broker that has just responded.
+        """
         snapshot = self.snapshot
         parts: dict[str, Callable[[str], object]] = {
             "fenced brokers": lambda _: clients.ask_any(self._ask_fenced),
@@ -378,7 +385,10 @@ class SnapshotCollector:
                 self.snapshot.clocks.append(Clock(of=f"broker {broker}", ahead_ms=ahead_ms, is_least=True))
 
     def _measure_lead_ms(self, client: Client, broker: Broker) -> int:
-        """Looks for future timestamps in the internal topics, which coordinators write by their own clocks."""
+        """Returns a lower bound for how far a broker's clock is ahead of ours.
+
+        It uses the newest timestamp in the internal topics, which coordinators write by their own clocks.
+        """
         led = led_partitions(self.snapshot, broker.id)
         wanted = dict.fromkeys([each for each in led if each.topic in COORDINATOR_TOPICS], MAX_TIMESTAMP)
         if not wanted:
@@ -411,7 +421,7 @@ class SnapshotCollector:
                 self.snapshot.unknown[f"dead letter topic {name}"] = refusal
 
     def _begin_access_check(self, clients: BrokerClients, part: str) -> None:
-        """Its logins take many round trips on connections of their own, so the later parts run meanwhile."""
+        """Starts checking client listeners and registries in the background, because logins take many round trips."""
         self._access_check = None
         if (access := self._access) is None:
             return

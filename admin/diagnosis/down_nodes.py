@@ -26,7 +26,10 @@ class NodeStates(NamedTuple):
 
 
 def find_node_states(snapshot: Snapshot) -> NodeStates:
-    """Counts brokers and voters. A broker that only this machine cannot reach is up: its address may be wrong."""
+    """Classifies brokers and voters as up or down.
+
+    A broker that only this machine cannot reach counts as up, because its advertised address may be wrong.
+    """
     listed = {each.id for each in snapshot.brokers}
     voters = {each.id for each in snapshot.quorum.voters} if snapshot.quorum else set()
     silent_voters = {each for each in voters if (measure_silence_ms(snapshot, each) or 0) > SILENT_MS}

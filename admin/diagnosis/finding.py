@@ -1,4 +1,4 @@
-"""A problem and its remedy."""
+"""Defines `Finding`: a problem that `barnabas doctor` has found, with its severity and remedy."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class Severity(Enum):
     CRITICAL = "critical"
     """Something does not work, or records may be lost."""
     WARNING = "warning"
-    """It works now, but will stop soon or at the next failure."""
+    """The cluster works now, but something will stop soon or at the next failure."""
     NOTE = "note"
     """Advice, or a check that could not run. No problem is known."""
 
@@ -35,19 +35,22 @@ class Finding(NamedTuple):
     remedy: str
     """The fix, with commands and settings to copy on lines of their own (`remedy.py`)."""
     subject: str = ""
-    """The node or other thing that it is about. Unlike the text, it stays the same while the problem lasts."""
+    """The node or other thing that the finding is about. Unlike `text`, it is stable while the problem lasts."""
     group: str | None = None
-    """The group that it is about."""
+    """The id of the group that the finding is about, if any."""
     topic: str | None = None
     """The topic that is less durable than the cluster's default."""
     tracked_as: Kind | None = None
-    """Another kind of the same problem. If a stuck consumer dies, nothing has ended."""
+    """The kind under which the watcher tracks this finding, if it differs from `kind`.
+
+    So a stuck consumer that then dies stays one problem, and is not reported as resolved.
+    """
     user: str | None = None
     """The user whose requests are refused."""
     nodes: tuple[int, ...] = ()
-    """The nodes whose failure would explain it. `problems.py` groups findings by them."""
+    """The nodes whose failure would explain this finding. `problems.py` groups findings by them."""
     last_resort: str = ""
-    """The part of the remedy for the case that these nodes do not come back."""
+    """The part of the remedy that applies if `nodes` never come back."""
 
     @property
     def key(self) -> FindingKey:
@@ -63,7 +66,10 @@ class Finding(NamedTuple):
 
 
 def is_ignored(finding: Finding, patterns: Iterable[str]) -> bool:
-    """A pattern is a kind, group:NAME, topic:NAME or user:NAME, and may have the wildcards of a shell."""
+    """Whether a finding matches any of the `--ignore` patterns.
+
+    A pattern is a kind, group:NAME, topic:NAME or user:NAME, and may contain shell wildcards.
+    """
     for pattern in patterns:
         if pattern.startswith(GROUP_PREFIX):
             name, wanted = finding.group, pattern.removeprefix(GROUP_PREFIX)

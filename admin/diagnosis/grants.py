@@ -1,4 +1,4 @@
-"""Builds the commands that end a user's denials. Pure.
+"""Builds the ACL commands that grant a user the access that it was denied. Pure.
 
 A client is denied only the first step of its work, which is often Describe. So the commands grant a whole role.
 """
@@ -45,7 +45,10 @@ def is_of_registry(key: RefusalKey) -> bool:
 
 
 def suggest_grants(denials: Sequence[Refusal], command: CommandFormatter) -> str:
-    """Takes the denials of one user. Metadata does not show whether it wants to write or to read."""
+    """Returns advice with the ACL commands that would resolve one user's denials.
+
+    A denied Metadata request does not show whether the user wants to write or to read.
+    """
     named = [each for each in denials if each.key.operation is not Operation.IDEMPOTENT_WRITE]
     has_topic = any(each.key.resource is ResourceType.TOPIC and not is_of_registry(each.key) for each in named)
     if len(named) == len(denials) or has_topic:
@@ -69,7 +72,10 @@ def _suggest_for_names(denials: Sequence[Refusal], command: CommandFormatter) ->
 
 
 def _is_literal(name: str) -> bool:
-    """The client chooses the name, and must not get a wildcard into the administrator's command."""
+    """Whether a resource name can safely be put into a suggested ACL command.
+
+    The client chooses the name, and must not get a wildcard into the administrator's command.
+    """
     return len(name) < NAME_CHARACTERS_MAX and name.isprintable() and not name.endswith(WILDCARD)
 
 

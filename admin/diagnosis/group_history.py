@@ -55,18 +55,21 @@ class Member(NamedTuple):
 
 
 class Rebalance(NamedTuple):
-    """The beginning of a generation."""
+    """One rebalance of a group, which starts a new generation."""
 
     group: str
     generation: int
     timestamp_ms: int
     joined: list[Member] | None
-    """None if no earlier generation is known; the same holds for `left`."""
+    """The members that joined. Like `left`, None if no earlier generation is known."""
     left: list[Member] | None
     members: int
     is_harmless: bool = False
-    """No consumer pauses. Members of a share group revoke nothing. Schema registries only elect their leader, and
-    leave and join at every restart of a node."""
+    """Whether the rebalance pauses no consumer.
+
+    Members of a share group revoke nothing. Schema registries only elect their leader, and leave and join at every
+    restart of a node.
+    """
 
 
 def rebalances(records: Iterable[Record]) -> Iterator[Rebalance]:

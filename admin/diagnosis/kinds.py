@@ -14,7 +14,7 @@ from protocol.extensions.safeguards import Reason
 
 
 class Area(Enum):
-    """A section of the reference."""
+    """The section of the findings reference in which a kind is listed."""
 
     ADDRESSES = "Addresses"
     CONNECTIONS = "Connections"
@@ -38,39 +38,44 @@ class Urgency(Enum):
     WARNING = "warning"
     VARIES = "varies"
     SENT_NOTE = "note, sent"
-    """Plain `doctor` has such a problem as a note, because scripts rely on its exit code."""
+    """A note that the watcher sends. Plain `doctor` keeps it a note, because scripts rely on its exit code."""
     NOTE_SENT_AFTER_INIT = "note, sent after `init`"
-    """It is sent if the finding names a `topic`, as on a generated cluster."""
+    """A note that the watcher sends only if it names a `topic`, as in a cluster from `barnabas init`."""
     NOTE = "note"
 
 
 class Impact(Enum):
     NODE_UNUSABLE = auto()
-    """If it is critical, applications cannot write to the partitions that the node leads."""
+    """A node is unusable. If the finding is critical, applications cannot write to the partitions that it leads."""
     NODE_DEGRADED = auto()
     APPLICATION = auto()
     """Some application does not work."""
     RISK = auto()
-    """Applications do not notice it yet."""
+    """A risk that applications do not notice yet."""
     UNKNOWN = auto()
 
 
 class Kind(str):
-    """A stable name for programs, with the facts about it. It is no enum, because newer nodes report further kinds."""
+    """A kind of finding: a stable name for programs, with descriptive attributes.
+
+    It is not an enum, because newer nodes can report kinds that this release does not know.
+    """
 
     area: Area
     urgency: Urgency
     meaning: str
-    """Markdown, with links relative to docs/reference/."""
+    """The description for the reference, in Markdown with links relative to docs/reference/."""
     impact: Impact
     headline: str
-    """Names the cause in a message's title. It has no name that an application can choose. `{host}` needs a subject
-    that is ID, ID:ANYTHING or HOST:PORT."""
+    """The cause as it appears in the title of a watcher's message.
+
+    It contains no name that an application can choose. `{host}` needs a subject that is ID, ID:ANYTHING or HOST:PORT.
+    """
     alerts: tuple[str, ...]
     """The Prometheus alerts for the same problem."""
     why_no_alert: str
     rank: int
-    """Its place in a message."""
+    """The position of this kind among the findings of a watcher's message."""
 
     @property
     def is_of_node(self) -> bool:
@@ -82,7 +87,7 @@ _LAST_RANK: Final = 1_000_000
 
 
 def find_kind(name: str, like: Kind) -> Kind:
-    """Looks up a name from a node. One of a later release keeps its name, and is otherwise treated `like` that kind."""
+    """Returns the kind with the name that a node reported. An unknown name gets the attributes of `like`."""
     if name in KINDS:
         return KINDS[name]
     kind = Kind(name)
@@ -135,7 +140,10 @@ def _declare_bootstrap(outcome: Outcome, impact: Impact, headline: str) -> Kind:
 
 
 def _declare_safeguard(reason: Reason) -> Kind:
-    """Its cause is in docs/fix/safeguards.md, and its severity is with its remedy in `findings/safeguards.py`."""
+    """Declares the kind of finding for a data safeguard.
+
+    Its cause is described in docs/fix/safeguards.md. Its severity and remedy are in `findings/safeguards.py`.
+    """
     is_of_backup = reason in (Reason.BACKUP_EXPIRY_STOPPED, Reason.BACKUP_STORE_REPLACED)
     impact, headline = (Impact.RISK, "the backup is at risk") if is_of_backup else (Impact.UNKNOWN, "")
     if reason is Reason.REPLICAS_DIFFER:

@@ -29,7 +29,7 @@ class NodePage(NamedTuple):
 
     address: Address
     ahead_ms: int
-    """How far its clock is ahead."""
+    """How far the node's clock is ahead of ours."""
     precision_ms: int
     open_files: int | None
     open_files_max: int | None
@@ -41,7 +41,7 @@ class NodePage(NamedTuple):
 
 
 def node_page(address: Address) -> NodePage | None:
-    """Returns the page at an address; None if no node responds there."""
+    """Fetches a node's details over HTTP from an address; None if no node responds there."""
     try:
         begun_ms = time.time() * 1000
         status, date, body = get(address, "/diagnosis")
@@ -66,10 +66,10 @@ def node_page(address: Address) -> NodePage | None:
 
 
 class NodePages:
-    """The pages of a cluster's nodes, each fetched on demand."""
+    """The `/diagnosis` pages of a cluster's nodes, each fetched on demand."""
 
     def __init__(self, client: Client, addresses: Sequence[Address]) -> None:
-        """`addresses` are given by the user, or else found in the brokers' settings."""
+        """Uses the HTTP `addresses` that the user gave. If there are none, they are found in the brokers' settings."""
         self._client = client
         self._addresses = addresses
 
@@ -111,7 +111,10 @@ def is_local_host(host: str) -> bool:
 
 
 def get(address: Address, path: str) -> tuple[int, int | None, bytes]:
-    """Returns the response's status, date in milliseconds, and body. Raises OSError or HTTPException."""
+    """Sends an HTTP GET, and returns the status, the Date header in milliseconds, and the body.
+
+    Raises OSError or HTTPException.
+    """
     connection = HTTPConnection(address.host, address.port, timeout=TIMEOUT_S)
     try:
         connect_http(connection)

@@ -19,7 +19,10 @@ _ANONYMOUS: Final = "User:ANONYMOUS"
 
 
 def collect_open_access(client: Client, snapshot: Snapshot, broker: Broker, entries: Sequence[Entry]) -> None:
-    """`entries` are the broker's settings. As in Kafka, they hide the values of the authorizer's keys."""
+    """Records in `broker.open_access` which of its settings give everyone access.
+
+    `entries` are the broker's settings. As in Kafka, they hide the values of the authorizer's keys.
+    """
     settings = {each.name: each.value for each in entries}
     if not settings.get(CLUSTER_ID_KEY):
         return
@@ -55,7 +58,7 @@ def _has_listener_without_login(settings: Mapping[str, str | None]) -> bool:
 
 
 def _ask_hidden_settings(client: Client, broker_id: int) -> dict[str, str | None]:
-    """Only an administrator may ask."""
+    """Fetches the authorizer settings that DescribeConfigs normally hides. Only an administrator may do so."""
     resource = Resource(BROKER, str(broker_id))
     for each in describe_configs(client, [resource], keys=[SETTINGS_STATUS_KEY])[resource]:
         if each.name == SETTINGS_STATUS_KEY and each.value:

@@ -30,7 +30,7 @@ from protocol.schema import UnsupportedVersionError
 
 AT_ONCE: Final = 16
 STEP_S: Final = 3.0
-"""The timeout of one step: a connection or a response."""
+"""The timeout of one step of a probe: connecting, or waiting for a response."""
 
 
 def probe_all(
@@ -160,7 +160,10 @@ def _speaks_tls(address: Address) -> bool:
 
 
 def _fetch_certificate(address: Address) -> bytes | None:
-    """This is only for an address that has failed, because a listener that requires a certificate logs the attempt."""
+    """Returns the certificate that a TLS listener presents, if any.
+
+    Use this only after a probe has failed, because a listener that requires client certificates logs the attempt.
+    """
     try:
         with _handshake(address) as secured:
             return secured.getpeercert(binary_form=True)

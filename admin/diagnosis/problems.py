@@ -67,7 +67,10 @@ def _describe_down_nodes(findings: Sequence[Finding], snapshot: Snapshot) -> Pro
 
 
 def _list_last_resorts(findings: Sequence[Finding]) -> list[str]:
-    """Only those of the most severe findings: a node cannot be replaced while its partitions are offline."""
+    """Returns the last-resort advice of the most severe findings that have any.
+
+    Advice from milder findings could be wrong: a node cannot be replaced while its partitions are offline.
+    """
     found = [each for each in findings if each.last_resort]
     return list(dict.fromkeys(each.last_resort for each in found if each.severity is found[0].severity))
 

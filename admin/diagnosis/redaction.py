@@ -26,7 +26,7 @@ HARMLESS: Final = frozenset(
         "security.protocol",
     }
 )
-"""Client keys, which are not in the table of broker keys."""
+"""Client settings that are safe to show. They are listed here because the table of broker keys lacks them."""
 
 _NAMES: Final = (
     "password", "passwd", "passphrase", "pwd", "secret", "credential", "token", "jaas", "salt",
@@ -40,7 +40,7 @@ _QUOTED: Final = r"""(?:"(?:[^"\\\n]|\\.)*"?|'(?:[^'\\\n]|\\.)*'?)"""
 _SUSPICIOUS: Final = (
     "pass", "pwd", "secret", "credential", "token", "jaas", "salt", "key", "user_", "bearer", "basic", "eyj", "://",
 )  # fmt: skip
-"""Every line that a pattern can match contains one of these, so most log lines skip the patterns."""
+"""Substrings that a line must contain for any secret pattern to match. Most log lines thus skip the patterns."""
 _PATTERNS: Final = (
     # A setting, up to the closing quote or else the end of the line, because passwords may contain spaces.
     (rf"""(?i)({_SECRET}[\w.-]*["']?\s*[=:]\s*)(?:{_QUOTED}|[^\s"'].*)""", rf"\1{HIDDEN}"),

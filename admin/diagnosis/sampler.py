@@ -32,12 +32,12 @@ T = TypeVar("T")
 METADATA_EVERY_SAMPLES: Final = 5
 """Metadata is refreshed once in this many samples."""
 SILENT_S: Final = 15.0
-"""A broker that has let a request time out is not asked again for this long, so that it delays few samples."""
+"""How long a broker is skipped after a request to it timed out, so that it delays few samples."""
 GROUPS_AT_ONCE: Final = 100
 SINGLE_GROUPS_AT_ONCE: Final = 20
-"""The same limit for brokers that accept only one group per request."""
+"""The most groups to read per sample from a broker that accepts only one group per request."""
 _READS_TOPICS: Final = ("", "consumer", "share", "streams")
-"""Protocol types. A group that only commits offsets has none."""
+"""The protocol types of groups that consume topics. The type is empty for a group that only commits offsets."""
 
 
 class ClusterSampler:
@@ -64,7 +64,7 @@ class ClusterSampler:
         """The brokers and topics of the last metadata."""
 
     def sample(self) -> OffsetSample:
-        """Raises ClientError if no broker responds."""
+        """Returns the current end offsets and group offsets. Raises ClientError if no broker responds."""
         if self._samples_count % METADATA_EVERY_SAMPLES == 0:
             self._refresh()
         self._samples_count += 1
@@ -85,7 +85,7 @@ class ClusterSampler:
         return OffsetSample(at_s, ends, positions, states, silent, self._types, self._non_consumers, subscriptions)
 
     def _ask(self, broker: int, request: Callable[[], T]) -> T:
-        """Raises ClientError."""
+        """Runs a request to a broker with a timeout, failing at once if it recently timed out. Raises ClientError."""
         begun_s = self._clock()
         until_s, failure = self._timed_out.get(broker, (begun_s, None))
         if failure is not None and begun_s < until_s and len(self.snapshot.brokers) > 1:
@@ -157,7 +157,10 @@ class ClusterSampler:
                     silent[broker] = str(error)
 
     def _read_subscriptions(self, broker: int, groups: list[str]) -> None:
-        """Offsets alone do not show a topic in which the members have not committed yet. Raises ClientError."""
+        """Reads which topics the groups' members subscribe to. Raises ClientError.
+
+        Offsets alone do not show a topic in which the members have not committed yet.
+        """
         types = {
             group: self._types[group]
             for group in groups

@@ -15,7 +15,7 @@ from protocol.extensions.series_call import NodeValues, SeriesReply, TopicValues
 
 
 def format_csv(reply: SeriesReply) -> str:
-    """Unknown values are empty, and a time without data has no row."""
+    """Formats a broker's time series as CSV. Unknown values are empty, and periods without data have no row."""
     text = io.StringIO()
     columns = ["time", "duration_s", "is_complete", "starts", *NodeValues.__struct_fields__, *TopicValues._fields]
     writer = csv.DictWriter(text, [*columns, "lag", "waited_s"], lineterminator="\n")

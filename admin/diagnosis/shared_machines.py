@@ -30,7 +30,10 @@ def collect_shared_machines(client: Client, snapshot: Snapshot) -> None:
 
 
 def _ask_targets(client: Client) -> dict[TopicPartition, list[int]]:
-    """Reads the metadata again, because a reassignment may have ended since the snapshot began."""
+    """Returns the replicas that each partition will have once running reassignments finish.
+
+    It reads the metadata again, because a reassignment may have ended since the snapshot began.
+    """
     moving = {}
     with suppress(UnsupportedApiError):
         moving = reassignments(client)

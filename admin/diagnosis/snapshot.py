@@ -38,11 +38,11 @@ _STATUS_FIELDS: Final[dict[Status[Any], str]] = {
     node_status.REFUSALS: "refusals",
     node_status.CLUSTER_FILE: "cluster_file",
 }
-"""The statuses that have a field of `Broker` in the released format. A new status needs none."""
+"""Maps statuses to their fields of `Broker` in the released snapshot format. A new status needs no field."""
 
 
 class Struct(msgspec.Struct, kw_only=True, omit_defaults=True):
-    """A part of a snapshot."""
+    """The base class of all parts of a snapshot."""
 
 
 class Outcome(Enum):
@@ -54,7 +54,7 @@ class Outcome(Enum):
     NO_ROUTE = "no-route"
     TIMEOUT = "timeout"
     SILENT = "silent"
-    """It accepts connections, but never responds."""
+    """The address accepts connections, but never responds."""
     WANTS_TLS = "wants-tls"
     NO_TLS = "no-tls"
     TLS_FAILS = "tls-fails"
@@ -63,7 +63,7 @@ class Outcome(Enum):
     NO_LOGIN = "no-login"
     LOGIN_FAILS = "login-fails"
     CONTROLLER = "controller"
-    """It is a controller's listener, which is not for clients."""
+    """The address is a controller's listener, which is not for clients."""
     HTTP = "http"
     NOT_KAFKA = "not-kafka"
     OTHER_CLUSTER = "other-cluster"
@@ -79,10 +79,10 @@ class Probe(Struct):
     ips: list[str] = []
     """The IP addresses to which the name resolves on this machine."""
     certificate_ends_ms: int | None = None
-    """When the certificate of its listener expires."""
+    """When the TLS certificate at this address expires."""
     cluster_id: str | None = None
     certificate_warning_ms: int = EXPIRES_SOON_MS
-    """How long before its end that certificate is a problem."""
+    """How long before its expiry the certificate is reported as a problem."""
 
 
 class AccessOutcome(Enum):
@@ -113,7 +113,7 @@ class AccessProbe(Struct):
     outcome: AccessOutcome
     error: str = ""
     is_conclusive: bool = True
-    """False if the address may never have been meant to work from this machine."""
+    """Whether a failure is a real problem. False if the address may not be meant to work from this machine."""
 
     @property
     def has_failed(self) -> bool:
@@ -128,19 +128,19 @@ class Listeners(Struct):
     """The listeners of a broker."""
 
     name: str
-    """The name of the one that this client uses."""
+    """The name of the listener that this client uses."""
     bound: str
     """The setting `listeners`."""
     other_advertised: list[str] = []
     """The other entries of `advertised.listeners`."""
     alternatives: list[Probe] = []
-    """The addresses among those that work for this client."""
+    """The addresses in `other_advertised` that work for this client."""
 
 
 class LogDir(Struct):
     path: str
     error: str = ""
-    """Why it is offline; empty where it is not."""
+    """Why the log directory is offline; empty if it is online."""
     total_bytes: int = -1
     usable_bytes: int = -1
     is_cordoned: bool = False
@@ -176,11 +176,11 @@ class OpenAccess(Enum):
 
 
 class UnknownProblem(Struct):
-    """A refusal or backlog that a broker calls a problem, and that this release cannot read."""
+    """A refusal or backlog that a broker reports as a problem, in a form that this release cannot read."""
 
     kind: str
     data: str
-    """As JSON."""
+    """The broker's report of the problem, as JSON."""
     is_backlog: bool = False
     subject: str = ""
     group: str | None = None
@@ -196,20 +196,23 @@ class Broker(Struct):
     is_fenced: bool = False
     probe: Probe | None = None
     listeners: Listeners | None = None
-    """Only for the broker at the bootstrap address, and only if some advertised address is wrong."""
+    """The broker's listeners. Collected only at the bootstrap address, and only if an advertised address is wrong."""
     client_listener: AccessProbe | None = None
     registry: AccessProbe | None = None
     open_access: list[OpenAccess] = []
-    """These three are checked only on a generated cluster."""
+    """The ways in which the broker's settings give everyone access.
+
+    Like `client_listener` and `registry`, this is checked only in a cluster from `barnabas init`.
+    """
     supported: dict[str, int] = {}
-    """The highest level of each feature that it supports."""
+    """The highest level of each feature that the broker supports."""
     configs: dict[str, str] = {}
     """The settings that the checks use."""
     default_keys: list[str] = []
-    """The keys of `configs` that are not set."""
+    """The keys in `configs` that have their default value."""
     log_dirs: list[LogDir] = []
     tiered_with_lag: list[TieredPartition] = []
-    """The tiered partitions that it leads and that have segments to copy."""
+    """The tiered partitions that the broker leads and that still have segments to upload."""
     tiered_with_read_errors: list[TieredPartition] = []
     safeguards: list[Safeguard] = []
     recovery: RecoveryStatus = RecoveryStatus()
@@ -218,22 +221,22 @@ class Broker(Struct):
     saturation: SaturationStatus = SaturationStatus()
     health: HealthStatus = HealthStatus()
     refusals: list[Refusal] | None = []
-    """None if the user may not see them."""
+    """The requests and records that the broker has refused. None if the user may not see them."""
     cluster_file: ApplyStatus | None = None
     statuses: dict[str, Any] = {}
-    """The statuses without a field, by their keys. `read_status` returns them with their types."""
+    """The statuses that have no field of their own, by key. `read_status` returns them with their types."""
     unknown: dict[str, str] = {}
-    """The reason why a part could not be collected from this broker, by its name."""
+    """For each part that could not be collected from this broker, the reason."""
     unknown_problems: list[UnknownProblem] = []
     unknown_values: dict[str, str] = {}
-    """Any other keys, fields and rows of a later release, as JSON, by their places."""
+    """Values from a later release that this one does not know, as JSON, keyed by where they were found."""
 
     @property
     def is_cordoned(self) -> bool:
         return bool(self.log_dirs) and all(each.is_cordoned for each in self.log_dirs)
 
     def read_status(self, status: Status[T]) -> T | None:
-        """Returns None if the broker has not reported a status that lacks a field."""
+        """Returns a status that the broker reported. If it did not, returns its field's default, or else None."""
         if status in _STATUS_FIELDS:
             value: T | None = getattr(self, _STATUS_FIELDS[status])
             return value
@@ -253,11 +256,11 @@ class Partition(Struct):
     replicas: list[int]
     isr: list[int]
     heirs: list[int] = []
-    """The eligible leader replicas (ELR), if it has no leader and an empty ISR."""
+    """The eligible leader replicas (ELR), if the partition has no leader and an empty ISR."""
     size_bytes: int = 0
-    """The size of its largest replica, as far as brokers report it."""
+    """The size of the partition's largest replica, as far as brokers report it."""
     target_replicas: list[int] = []
-    """Its replicas after a running reassignment. They are looked up only if some share a machine."""
+    """The replicas after any running reassignment. Collected only if some replicas share a machine."""
 
 
 class Topic(Struct):
@@ -268,22 +271,22 @@ class Topic(Struct):
     is_tiered: bool = False
     """remote.storage.enable, which is looked up only if no broker has a store."""
     durability: dict[str, str] = {}
-    """Its own settings that decide its durability. They are looked up only on a generated cluster."""
+    """The topic's own settings that affect durability. Collected only in a cluster from `barnabas init`."""
 
 
 class Voter(Struct):
     id: int
     log_end_offset: int
     last_fetch_ms: int = -1
-    """This and the next field use the active controller's clock."""
+    """When the node last fetched metadata. Like `caught_up_ms`, this is by the active controller's clock."""
     caught_up_ms: int = -1
     is_disk_full: bool = False
-    """Whether the disk of its metadata log is full. Only Barnabas reports this."""
+    """Whether the disk of the voter's metadata log is full. Only Barnabas reports this."""
     is_certificate_expired: bool = False
-    """Whether the certificate of its controller listener has expired. Only Barnabas reports this."""
+    """Whether the certificate of the voter's controller listener has expired. Only Barnabas reports this."""
     is_certificate_expiring: bool = False
     host: str | None = None
-    """Of its controller listener."""
+    """The host of the voter's controller listener."""
 
 
 class Quorum(Struct):
@@ -300,7 +303,7 @@ class Clock(Struct):
     precision_ms: int = 0
     """The maximum measurement error."""
     is_least: bool = False
-    """Whether this is only a lower bound, derived from record timestamps."""
+    """Whether `ahead_ms` is only a lower bound, derived from record timestamps."""
 
 
 class OpenTransaction(Struct):
@@ -319,7 +322,7 @@ class OpenTransaction(Struct):
     is_part: bool = False
     """Whether the coordinator lists this partition in the transaction, and so will write its marker."""
     is_confirmed: bool = False
-    """Whether it was still open after the coordinator responded."""
+    """Whether the transaction was still open after the coordinator responded."""
 
 
 class Group(Struct):
@@ -330,11 +333,11 @@ class Group(Struct):
     """The number of new generations in the last `minutes`."""
     minutes: float = 0.0
     quiet_s: float = 0.0
-    """The time since the last of them."""
+    """The time since the group's last new generation."""
     rebalancing_s: float | None = None
     """The time since its last rebalance began, if the coordinator reports it."""
     states: list[str] = []
-    """Its states, sampled over `seconds`."""
+    """The group's states, sampled repeatedly over `seconds`."""
     seconds: float = 0.0
     why: str = ""
     """The reason for the last rebalance, if the coordinator reports it."""
@@ -349,7 +352,7 @@ class Snapshot(Struct):
     security_protocol: str = "PLAINTEXT"
     bootstrap: list[Probe] = []
     is_bootstrap_generated: bool = False
-    """Whether those addresses come from `barnabas init` or `join`."""
+    """Whether the bootstrap addresses come from `barnabas init` or `join`."""
     brokers: list[Broker] = []
     topics: list[Topic] = []
     finalized: dict[str, int] = {}
@@ -367,12 +370,12 @@ class Snapshot(Struct):
     lags: list[GroupLag] = []
     backlogs: list[Backlog] = []
     own_certificates: list[CertificateExpiry] = []
-    """Those of the client that has collected the snapshot."""
+    """The certificate expiry dates of the client that collected the snapshot."""
     has_share_groups: bool = False
     dead_letter_problems: dict[str, str] = {}
-    """The reason why a share group loses dead letters, by its id."""
+    """For each share group that loses dead letters, the reason."""
     unknown: dict[str, str] = {}
-    """The reason why a part could not be collected, by its name."""
+    """For each part of the snapshot that could not be collected, the reason."""
 
     @property
     def gaps(self) -> set[str]:

@@ -1,4 +1,4 @@
-"""Collects the settings with which topics of a generated cluster change their durability."""
+"""Collects the topic settings that affect durability, in a cluster from `barnabas init`."""
 
 from __future__ import annotations
 

@@ -29,7 +29,7 @@ _WATCHED: Final = RESTLESS | {NOT_READY}
 RECENT_MS: Final = 10 * 60 * 1000
 RECORDS: Final = 2_000
 BYTES_MAX: Final = 512 << 10
-"""Only this much of the end of each partition is read."""
+"""The most bytes to read from the end of each `__consumer_offsets` partition."""
 LOOK_S: Final = 6.0
 PAUSE_S: Final = 0.5
 LOOKED_AT_MAX: Final = 100
@@ -95,7 +95,7 @@ def _watch_unstable(
 
 
 def _recent_rebalances(client: Client, leader: int, snapshot: Snapshot) -> dict[str, list[Rebalance]]:
-    """Returns the rebalances of the last minutes that the ends of a leader's partitions contain."""
+    """Returns recent rebalances by group, read from the ends of a leader's `__consumer_offsets` partitions."""
     found: defaultdict[str, list[Rebalance]] = defaultdict(list)
     partitions = [each for each in led_partitions(snapshot, leader) if each.topic == GROUP_METADATA_TOPIC]
     for rebalance in _read_rebalances(client, leader, partitions, RECORDS, BYTES_MAX) if partitions else ():
@@ -136,7 +136,7 @@ def _why(last: Rebalance) -> str:
 
 
 def _read(client: Client, ranges: dict[TopicPartition, range], bytes_max: int) -> Iterator[list[RangePart]]:
-    """Yields the parts of each range. A range ends early after `bytes_max`."""
+    """Reads ranges of offsets, and yields the fetched parts of each. A range ends early after `bytes_max`."""
     config = FetchConfig(max_wait_ms=0, partition_bytes=min(FetchConfig().partition_bytes, bytes_max), prefetches=False)
     read: defaultdict[TopicPartition, list[RangePart]] = defaultdict(list)
     with RangeReader(client, config, READ_TIMEOUT_S) as reader:

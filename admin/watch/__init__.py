@@ -1,1 +1,1 @@
-"""`barnabas doctor --watch`: decides when findings deserve a message, and delivers it."""
+"""`barnabas doctor --watch`: decides when findings deserve a message, and delivers it. Start with `tracker.py`."""

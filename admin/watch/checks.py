@@ -25,7 +25,7 @@ class Check(NamedTuple):
 
 
 def is_urgent(finding: Finding) -> bool:
-    """Whether the owner should act on a note. That includes each weak topic of a generated cluster."""
+    """Whether a note needs the operator's action, as a weak topic in a cluster from `barnabas init` does."""
     return _is_sent(finding) and finding.kind is not kinds.NOT_LOOKED_AT
 
 

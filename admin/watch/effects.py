@@ -29,7 +29,10 @@ class Situation(NamedTuple):
     """The nodes that do not respond while there is no controller that could fence them."""
 
     def summarize(self, findings: Sequence[Finding]) -> str:
-        """Takes the findings of a message in their order. Only the first cause on each machine is named."""
+        """Returns a headline for sorted findings: their causes and the effect on applications.
+
+        Only the first cause on each machine is named.
+        """
         has_faulty_node = any(each.kind.is_of_node for each in findings)
         headlines: dict[int | str, str] = {}
         for each in findings:
@@ -91,7 +94,10 @@ def _find_effect(snapshot: Snapshot, findings: Sequence[Finding], down: frozense
 
 
 def _stops_writes(finding: Finding) -> bool:
-    """A warning, such as that of a closed controller port, leaves the node's partitions writable."""
+    """Whether a finding means that a node's partitions reject writes.
+
+    A warning, like a closed controller port, does not.
+    """
     return finding.kind.impact is Impact.NODE_UNUSABLE and finding.severity is Severity.CRITICAL
 
 

@@ -13,10 +13,10 @@ from common.escaping import escape
 from common.quantities import pluralize
 
 FINDINGS_MAX: Final = 100
-"""The limit for each list of a message."""
+"""The most findings in each list of a message."""
 LINE_CHARS_MAX: Final = 1000
 CHAT_CHARS_MAX: Final = 3500
-"""Slack splits a text of more than 4,000 characters, which would end the code block."""
+"""The longest chat message body. Slack splits texts above 4,000 characters, which would break the code block."""
 CUT_NOTICE: Final = "\n... 'barnabas doctor' shows the rest."
 
 
@@ -43,11 +43,11 @@ class Notification(NamedTuple):
     effect: str = ""
     """What the findings mean for applications, and their cause."""
     is_undecided: bool = False
-    """Whether the first check has found something that may be over within the hold."""
+    """Whether the first check found a problem that has not yet lasted long enough to be reported."""
 
     @property
     def title(self) -> str:
-        """One line, without any name that an application can choose."""
+        """The message's one-line title. It contains no name that an application can choose."""
         count = len(self.findings) + len(self.unchecked)
         problems = pluralize(count, "problem")
         result = f"finds {problems if count else 'no problem'}"
@@ -75,7 +75,10 @@ class Notification(NamedTuple):
         return json.dumps({"text": self._chat_text(), "title": self.title, **self._asdict(), **lists})
 
     def _chat_text(self) -> str:
-        """A code block turns off markup and mentions. Slack reads <...> even there, and backticks could end it.
+        """Returns the message for Slack and Mattermost, with the body in a code block to disable markup and mentions.
+
+        Slack reads <...> even there, and backticks could end the block. Mattermost shows entities there as they are, so
+        `&` is escaped only where Slack would take it for one.
 
         Mattermost shows entities there as they are, so `&` is escaped only where Slack would take it for one.
         """

@@ -16,7 +16,10 @@ QUEUED_MAX: Final = 100
 FIRST_RETRY_S: Final = 1.0
 LONGEST_RETRY_S: Final = 300.0
 ATTEMPTS_BEFORE_NEXT: Final = 10
-"""A receiver may reject just one message. So that one gives way to a newer one, which lists all problems too."""
+"""How many failed attempts a message gets before a newer one replaces it.
+
+A receiver may reject just that message, and the newer one lists all problems too.
+"""
 
 Delivery = Callable[[], None]
 
@@ -33,12 +36,15 @@ class Outbox:
 
     @property
     def is_idle(self) -> bool:
-        """After `send`, this means that the newest message has arrived, because that one is retried without end."""
+        """Whether nothing is queued or being delivered.
+
+        After `send`, this means that the newest message has arrived, because it is retried indefinitely.
+        """
         with self._changed:
             return not self._is_busy and not self._queue
 
     def send(self, delivery: Delivery) -> None:
-        """Delivers in order, with retries."""
+        """Queues a message for delivery in order, with retries."""
         with self._changed:
             if len(self._queue) == QUEUED_MAX:
                 self._warn(f"{self._name} has {QUEUED_MAX} messages waiting, so the oldest is dropped")
@@ -46,7 +52,10 @@ class Outbox:
             self._changed.notify()
 
     def try_now(self, delivery: Delivery) -> None:
-        """Makes one attempt, unless the last one still runs. A late ping could hide a new problem."""
+        """Attempts a delivery once, unless the outbox is busy.
+
+        It is never retried: a late ping could hide a new problem.
+        """
         with self._changed:
             if self.is_idle:
                 self._queue.append((delivery, False))

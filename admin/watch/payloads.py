@@ -12,7 +12,7 @@ from admin.watch.notification import CHAT_CHARS_MAX, CUT_NOTICE, Notification
 
 DISCORD_CHARS_MAX: Final = 2000
 NTFY_BYTES_MAX: Final = 4000
-"""It turns a message of more than 4,096 bytes into an attachment."""
+"""The longest message body for ntfy, which turns one above 4,096 bytes into an attachment."""
 _WORKFLOW_DOMAINS: Final = (".logic.azure.com", ".logic.azure.us", ".api.powerplatform.com")
 _NTFY_TEMPLATE_KEYS: Final = ("x-template", "template", "tpl")
 _NTFY_TITLE_KEYS: Final = ("x-title", "title", "t")
@@ -24,7 +24,10 @@ class Payload(NamedTuple):
 
 
 def choose_format(url: SplitResult) -> str:
-    """A fragment such as #ntfy names the format for a host that does not show it. HTTP never sends a fragment."""
+    """Returns the name of the payload format for a webhook URL.
+
+    A fragment such as #ntfy selects the format if the host name does not reveal it. HTTP never sends a fragment.
+    """
     if url.fragment in _BUILDERS:
         return url.fragment
     host = f".{url.hostname}".rstrip(".")
@@ -42,7 +45,7 @@ def choose_format(url: SplitResult) -> str:
 
 
 def build_query(url: SplitResult) -> str:
-    """Without `wait`, Discord confirms a message before it has stored it."""
+    """Returns the webhook's query string. Discord gets `wait=true`, or it confirms a message before storing it."""
     if choose_format(url) == "discord" and not _read_parameter(url, ("wait",)):
         return "&".join(filter(None, (url.query, "wait=true")))
     return url.query
@@ -66,13 +69,16 @@ def _build_discord(notification: Notification) -> Payload:
 
 
 def _build_google_chat(notification: Notification) -> Payload:
-    """It rejects unknown fields, and has no escape for a mention such as <users/all>."""
+    """Builds a Google Chat payload.
+
+    That service rejects unknown fields, and cannot escape a mention like <users/all>.
+    """
     text = _format_code_block(notification, CHAT_CHARS_MAX).replace("<", "\N{FULLWIDTH LESS-THAN SIGN}")
     return Payload(json.dumps({"text": text}), {"Content-Type": "application/json; charset=UTF-8"})
 
 
 def _build_teams(notification: Notification) -> Payload:
-    """Unlike a TextBlock, a TextRun does not read Markdown."""
+    """Builds an Adaptive Card for Microsoft Teams. The body uses TextRun, because TextBlock interprets Markdown."""
     lines = filter(None, _shorten(notification.to_body(), CHAT_CHARS_MAX).split("\n"))
     title = {"type": "TextBlock", "text": notification.title, "weight": "Bolder", "wrap": True}
     paragraphs = [{"type": "RichTextBlock", "inlines": [{"type": "TextRun", "text": each}]} for each in lines]
@@ -87,7 +93,10 @@ def _build_teams(notification: Notification) -> Payload:
 
 
 def _build_workflow(notification: Notification) -> Payload:
-    """The URL does not tell Teams' workflow, which reads the card, from a user's own, which reads the other fields."""
+    """Builds a payload for a Microsoft workflow, with both the Teams card and the plain JSON fields.
+
+    The URL does not show whether it is Teams' workflow, which reads the card, or a user's own.
+    """
     return Payload(json.dumps(json.loads(notification.to_json()) | json.loads(_build_teams(notification).body)))
 
 
@@ -106,7 +115,10 @@ def _format_code_block(notification: Notification, limit: int) -> str:
 
 
 def _shorten(text: str, limit: int) -> str:
-    """Counts bytes, which is safe however a service counts characters."""
+    """Cuts a text to `limit` bytes, ending with a notice.
+
+    Bytes are a safe measure however a service counts characters.
+    """
     data = text.encode()
     return text if len(data) <= limit else data[: limit - len(CUT_NOTICE)].decode(errors="ignore") + CUT_NOTICE
 

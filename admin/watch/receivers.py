@@ -1,4 +1,4 @@
-"""Delivers one message to a command or a URL. Both may hold secrets, so no error repeats them."""
+"""Delivers one message to a command or a URL. Either may contain secrets, so errors never quote them."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def _create_tls_context() -> ssl.SSLContext:
 
 
 class _HttpHandler(urllib.request.AbstractHTTPHandler):
-    """Reaches a host although one of its addresses drops packets."""
+    """A urllib handler that can connect to a host even if one of its addresses drops packets."""
 
     def http_open(self, request: urllib.request.Request) -> HTTPResponse:
         def connect(*arguments: Any, **options: Any) -> HTTPConnection:
@@ -72,7 +72,7 @@ class _HttpHandler(urllib.request.AbstractHTTPHandler):
 
 class HttpReceiver:
     def __init__(self, url: str, timeout_s: float = TIMEOUT_S) -> None:
-        """Raises ValueError."""
+        """Prepares requests to a webhook or ping URL. Raises ValueError if the URL is invalid."""
         try:
             parts = urlsplit(url)
             is_valid = parts.scheme in ("http", "https") and (parts.hostname or "").encode("idna") and parts.port != 0
@@ -97,12 +97,12 @@ class HttpReceiver:
             self._opener.add_handler(handler)
 
     def post(self, notification: Notification) -> None:
-        """Raises DeliveryError."""
+        """Posts a notification to the webhook. Raises DeliveryError."""
         body, headers = build_payload(self._parts, notification)
         self._send(urllib.request.Request(self._url, body.encode(), {**self._headers, **headers}))
 
     def ping(self) -> None:
-        """Raises DeliveryError."""
+        """Sends a GET request to the URL. Raises DeliveryError."""
         self._send(urllib.request.Request(self._url, headers=self._headers))
 
     def _send(self, request: urllib.request.Request) -> None:

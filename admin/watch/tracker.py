@@ -19,7 +19,10 @@ from admin.watch.notification import Event, Notification
 
 REMINDER_S: Final = 86_400.0
 HOLD_FACTORS: Final = {kinds.GROUP_REBALANCES: 5}
-"""A rolling deployment of many consumers takes longer than the restart of a node."""
+"""Multiplies the time that a kind of finding must last before it is reported.
+
+A rolling deployment of many consumers takes longer than the restart of a node.
+"""
 CHECKS_PER_REBALANCE_READ: Final = 10
 
 
@@ -27,12 +30,12 @@ CHECKS_PER_REBALANCE_READ: Final = 10
 class _Problem:
     finding: Finding
     gaps: frozenset[str] | None
-    """Those of the last check that found it."""
+    """What could not be checked when this problem was last found, as in `Check.gaps`."""
     lasted_s: float = 0.0
     absent_since_s: float | None = None
     is_unchecked: bool = False
     reported: Severity | None = None
-    """The highest severity that a message has named."""
+    """The highest severity with which the problem has been reported; None if it has not been."""
 
     @property
     def is_found(self) -> bool:
@@ -44,7 +47,10 @@ class _Problem:
 
     @property
     def order(self) -> tuple[bool, bool, int, bool]:
-        """A node's fault can cause all the others. News come next, because chats cut a long message."""
+        """The problem's sort key in a message.
+
+        Node faults come first, as they can cause all others. New problems are next, because chats cut long messages.
+        """
         finding = self.finding
         is_of_node = finding.kind.is_of_node
         is_old = not self.is_news and not is_of_node
@@ -72,7 +78,7 @@ class ProblemTracker:
 
     @property
     def needs_rebalances(self) -> bool:
-        """Whether the next check must read past rebalances. Few do, until one finds a group that has many."""
+        """Whether the next check must read past rebalances. That is done rarely, unless a group keeps rebalancing."""
         is_suspected = any(each.finding.kind == kinds.GROUP_REBALANCES for each in self._problems.values())
         return is_suspected or self._checks % CHECKS_PER_REBALANCE_READ == 0
 
@@ -119,7 +125,7 @@ class ProblemTracker:
         self._checked_s = now_s
 
     def _remove_ended(self, now_s: float) -> list[_Problem]:
-        """Returns the ones that were reported."""
+        """Forgets the problems that have been absent long enough, and returns those of them that had been reported."""
         problems = self._problems
         absences = {
             key: now_s - each.absent_since_s for key, each in problems.items() if each.absent_since_s is not None
@@ -150,7 +156,10 @@ class ProblemTracker:
 
 
 def _is_hidden(problem: _Problem, check: Check) -> bool:
-    """Whether the check may have missed the problem. A gap without any problem is one that the user ignores."""
+    """Whether the check may have missed the problem because it could not see everything.
+
+    If the check has a gap but reports no problem at all, the user has chosen to ignore that gap.
+    """
     if check.gaps is None:
         return problem.gaps is not None
     has_new_gap = problem.gaps is not None and not check.gaps <= problem.gaps

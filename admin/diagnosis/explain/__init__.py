@@ -1,5 +1,6 @@
 """Explains the state of a group, a partition or a transaction.
 
 In each module, `collect_facts` queries the cluster and the pure `sentences` explains the facts. Details that only
-Barnabas nodes have come over HTTP (`node_pages.py`); without them, the explanation names the gap.
+Barnabas nodes have come over HTTP (`node_pages.py`); without them, the explanation says what is missing. Start with
+`partition.py`.
 """

@@ -1,4 +1,4 @@
-"""The dead letter topic of a share group, and the reason if it takes no records."""
+"""Explains the state of a share group's dead letter topic, including why it cannot receive records."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from client.groups import Group
 
 
 def collect_facts(client: Client, group: Group) -> DeadLetterTopic | None:
-    """Returns None if the group names no such topic, or if the user may not see its settings."""
+    """Checks a group's dead letter topic. Returns None if it has none, or the user may not see its settings."""
     try:
         name = topics_of_groups(client, [group.id]).get(group.id)
     except (RefusedError, UnsupportedApiError):

@@ -31,7 +31,7 @@ from protocol.ids import TopicPartition
 
 RECORDS: Final = 100_000
 BYTES_MAX: Final = 16 << 20
-"""Only this much of the end of the group's `__consumer_offsets` partition is read."""
+"""The most bytes to read from the end of the group's `__consumer_offsets` partition."""
 SAMPLE_INTERVAL_S: Final = 1.0
 STOPPED_STATIC_EPOCH: Final = -2
 """The epoch of a static member that has stopped, and whose partitions are reserved for its return (KIP-848)."""
@@ -42,14 +42,14 @@ class Lag(msgspec.Struct, kw_only=True):
     position: int
     records: int
     reader: str | None = None
-    """The assigned member, if any."""
+    """The member that the partition is assigned to, if any."""
     has_leader: bool = True
     is_held_back: bool = False
     """Whether the unread records are in an open transaction."""
     has_moved: bool = False
     """Whether the committed offset moved between two samples."""
     time: TimeLag | UnsetType = UNSET
-    """Only a Barnabas coordinator reports it."""
+    """The lag measured in time. Only a Barnabas coordinator reports it."""
 
 
 class Uncommitted(msgspec.Struct, kw_only=True):
@@ -57,7 +57,7 @@ class Uncommitted(msgspec.Struct, kw_only=True):
 
     partition: str
     records: int
-    """All records of the partition. The group may start before or after them."""
+    """The number of records in the partition. The group may start reading before or after them."""
     reader: str | None = None
 
 
@@ -76,26 +76,29 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     coordinator: int
     members: list[str]
     is_simple: bool = False
-    """Whether it has only offsets, committed by a tool or by consumers that assign partitions manually."""
+    """Whether the group has only offsets, committed by a tool or by consumers that assign partitions manually."""
     waits_for: list[str] = []
     """The members that have not reached the target assignment. Classic groups do not report them."""
     stopped: list[str] | UnsetType = UNSET
     """The static members that have stopped. Classic groups do not report them."""
     rejected: list[rejected_members.RejectedMember] | UnsetType = UNSET
-    """The members that it has recently rejected because of a setting."""
+    """The members that the group has recently rejected because of a setting."""
     rebalanced_ms: int | None = None
     generation: int | None = None
     joined: list[str] | None = None
     left: list[str] | None = None
     last_change: MemberChange | UnsetType = UNSET
-    """It can precede the last rebalance: in a cooperative group, one new member causes two rebalances."""
+    """The last rebalance that changed the membership.
+
+    It need not be the last rebalance: in a cooperative group, one new member causes two.
+    """
     generations_seen: int = 0
     """The number of rebalances in the log since `seen_since_ms`."""
     seen_since_ms: int | None = None
     reason: str | None = None
     """The rebalance reason, which only a Barnabas coordinator reports."""
     topics: list[str] = []
-    """The topics in which it has offsets, or to which its members subscribe."""
+    """The topics in which the group has offsets, or to which its members subscribe."""
     lags: list[Lag] = []
     uncommitted: list[Uncommitted] = []
     unavailable: list[str] | UnsetType = UNSET
@@ -104,11 +107,11 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     past_end: list[str] | UnsetType = UNSET
     """The partitions whose committed offset is greater than the end of their log."""
     unowned: list[str] | UnsetType = UNSET
-    """The partitions of a stable group's topics that no member has."""
+    """The subscribed partitions that are assigned to no member, although the group is stable."""
     type: str | UnsetType = UNSET
-    """This field and the next four are unset for consumer groups."""
+    """The group's type. Like the next four fields, it is unset for consumer groups."""
     protocol: str | UnsetType = UNSET
-    """Of a classic group that reads no topics."""
+    """The protocol type of a classic group that reads no topics."""
     shares: list[queue.SharePartitionFacts] | UnsetType = UNSET
     dead_letter_topic: DeadLetterTopic | UnsetType = UNSET
     tasks: streams.StreamsFacts | UnsetType = UNSET
@@ -214,7 +217,10 @@ def _uncommitted(lags: Sequence[PartitionLag]) -> list[Uncommitted]:
 
 
 def _find_unowned(group: Group, lags: Sequence[PartitionLag]) -> list[str]:
-    """Streams groups assign tasks instead. A member whose assignment cannot be read may have any partition."""
+    """Returns the subscribed partitions of a stable group that are assigned to no member.
+
+    Returns none for streams groups, which assign tasks, or if a member's assignment cannot be read.
+    """
     subscribed = {topic for member in group.members for topic in member.subscribed}
     owned = {each for member in group.members for each in member.assignment}
     if group.state != "Stable" or group.type == STREAMS or not all(each.is_assignment_known for each in group.members):

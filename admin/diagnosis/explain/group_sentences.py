@@ -25,7 +25,10 @@ LAG_SENTENCES_MAX: Final = 5
 
 
 def sentences(facts: GroupFacts, *, is_for_console: bool = False) -> Iterator[str]:
-    """The console gets no hints on command line options, and lists the jobs of a queue in a table of its own."""
+    """Yields the sentences that explain a group's state.
+
+    The console gets no hints on command line options, and lists a share group's jobs in its own table.
+    """
     members = pluralize(len(facts.members), "member") if facts.members else "no members"
     subject = facts.group if facts.type is UNSET else f"The {facts.type} group {facts.group}"
     yield f"{subject} is {facts.state}, with {members}; its coordinator is broker {facts.coordinator}."
@@ -115,7 +118,7 @@ def _describe_lag(facts: GroupFacts) -> Iterator[str]:
 
 
 def _describe_state(lag: Lag, facts: GroupFacts) -> str:
-    """Partitions for which this returns the same text share one sentence."""
+    """Describes who reads a lagging partition, and how. Partitions with the same text share one sentence."""
     if lag.is_held_back and not lag.has_moved:
         return "all of them are behind an open transaction"
     if lag.reader is None:

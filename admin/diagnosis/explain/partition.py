@@ -24,11 +24,11 @@ class Replica(msgspec.Struct, kw_only=True):
     broker: int
     is_in_sync: bool
     is_there: bool
-    """Whether its broker is online."""
+    """Whether the replica's broker is online."""
     log_end: int | None = None
     out_since_ms: int | None = None
     is_out_longer: bool = False
-    """Whether it was already out of the ISR when the leader was elected."""
+    """Whether the replica was already out of the ISR when the leader was elected."""
     last_fetch_ms: int | None = None
 
 
@@ -202,7 +202,7 @@ def _last_stable(facts: PartitionFacts) -> Iterator[str]:
 
 
 def transaction_text(each: OpenTransaction, now_ms: int) -> str:
-    """Describes the transaction that holds back the offset, and how it will end."""
+    """Describes a transaction that holds back the last stable offset, and how it will end."""
     who = f"producer {each.producer_id}"
     if each.transactional_id is not None:
         who = f"{each.transactional_id} ({who})"

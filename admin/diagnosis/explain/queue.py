@@ -29,7 +29,7 @@ _DEPARTED: Final = "a member that has left"
 _LOCK: Final = "share.record.lock.duration.ms"
 _LOCK_LIMIT: Final = "group.share.max.record.lock.duration.ms"
 _LONGEST_LOCK_MS: Final = 3_600_000
-"""The highest value of that limit."""
+"""The highest value that group.share.max.record.lock.duration.ms can have."""
 _POLL_INTERVAL_MS: Final = 300_000
 """The clients' default of max.poll.interval.ms."""
 
@@ -41,7 +41,7 @@ class InFlightRange(msgspec.Struct, kw_only=True):
     last: int
     deliveries: int
     member: str | None = None
-    """The member that holds their lock; None while they wait for their next delivery."""
+    """The member that has acquired these records; None while they wait for their next delivery."""
     held_ms: int | None = None
     lock_left_ms: int | None = None
     backoff_left_ms: int | None = None
@@ -52,14 +52,14 @@ class LockTimeout(msgspec.Struct, kw_only=True):
 
     ago_ms: int
     records: int
-    """How many records of one fetch were unfinished."""
+    """How many records of one fetch were still unacknowledged when their lock expired."""
     max_records: int
-    """How many the worker had asked for."""
+    """How many records the worker had asked for in that fetch."""
     is_strict: bool
-    """Whether the leader now gives workers no more than they ask for."""
+    """Whether the leader now gives workers no more records than they ask for."""
     lock_ms: int | None = None
     lock_limit_ms: int | None = None
-    """The group's lock duration, and the longest that the leader allows; None if the user may not see them."""
+    """The longest lock duration that the leader allows. Like `lock_ms`, None if the user may not see it."""
 
 
 class SharePartitionFacts(msgspec.Struct, kw_only=True):
@@ -72,7 +72,7 @@ class SharePartitionFacts(msgspec.Struct, kw_only=True):
     members: int
     has_leader: bool
     runs: list[InFlightRange] | None = None
-    """None where the leader does not show them."""
+    """The ranges of in-flight records. None if the leader does not report them."""
     more_runs: int = 0
     is_full: bool = False
     """Whether the in-flight limit is reached, so that no new records are delivered until the oldest are done."""
@@ -82,7 +82,7 @@ class SharePartitionFacts(msgspec.Struct, kw_only=True):
 
 
 def collect_facts(client: Client, group: Group, pages: NodePages) -> list[SharePartitionFacts]:
-    """Returns the partitions, the one with most records first."""
+    """Returns a share group's state in each partition, largest backlog first."""
     reach = describe_full_lag(client, group)
     there = leaders(client, {each.partition.topic for each in reach})
     reported = {
@@ -117,7 +117,7 @@ def _read_setting(client: Client, resource: Resource, key: str) -> int | None:
 
 
 def _queue_partitions(page: Mapping[str, Any], group: str) -> Mapping[str, Any] | None:
-    """Returns the group's partitions on a page; None for a node that shows no queues."""
+    """Returns a share group's partitions from a node's `/diagnosis` page; None if the page lists no queues."""
     return page["queues"].get(group, {}) if "queues" in page else None
 
 
@@ -134,7 +134,10 @@ def _add_flight(share: SharePartitionFacts, reported: Mapping[str, Any] | None, 
 
 
 def sentences(group: str, shares: list[SharePartitionFacts], *, lists_jobs: bool = True) -> Iterator[str]:
-    """Without `lists_jobs`, only a partition that is stalled gets a sentence."""
+    """Yields the sentences that explain a share group's backlog.
+
+    Without `lists_jobs`, only stalled partitions are described individually.
+    """
     left = [each for each in shares if each.records or each.runs]
     unknown = [each.partition for each in shares if each.records is None]
     if left:
@@ -226,7 +229,10 @@ def _explain_timeout(group: str, partition: str, timeout: LockTimeout) -> str:
 
 
 def _advise_longer_lock(group: str, lock_ms: int | None, limit_ms: int | None) -> Iterator[str]:
-    """The nodes refuse a lock beyond their limit, and a worker leaves the group if it does not poll in time."""
+    """Yields advice on raising a share group's record lock duration.
+
+    Brokers reject a duration above their limit, and a worker leaves the group if it does not poll in time.
+    """
     if lock_ms is None or limit_ms is None:
         yield (
             f"That is the group's {_LOCK}. Beyond 60 s, first restart the nodes with a higher {_LOCK_LIMIT}; "

@@ -1,4 +1,4 @@
-"""Why a streams group is not ready, and which of its tasks wait."""
+"""Explains why a streams group is not ready, and which of its tasks are waiting."""
 
 from __future__ import annotations
 
@@ -23,13 +23,13 @@ class WaitingTask(msgspec.Struct, kw_only=True):
     task: str
     target: str
     holder: str | None
-    """The member that must revoke it first."""
+    """The member that still owns the task, and must revoke it first."""
 
 
 class StreamsFacts(msgspec.Struct, kw_only=True):
     topology_epoch: int
     not_ready: str | None
-    """The cause, while the group is in that state."""
+    """Why the group is in the NotReady state; None in other states."""
     outdated: list[str]
     """The members that run an older topology."""
     waiting: list[WaitingTask]
@@ -37,7 +37,7 @@ class StreamsFacts(msgspec.Struct, kw_only=True):
 
 
 def collect_facts(group: Group, topology: Topology, status: str | None) -> StreamsFacts:
-    """`status` is the cause that a Barnabas coordinator sends to the members."""
+    """Gathers the facts about a streams group. `status` is the detail that a Barnabas coordinator sends to members."""
     workers = [(each.name, each.worker) for each in group.members if each.worker is not None]
     holders = {task: name for name, worker in workers for task in worker.tasks.active}
     return StreamsFacts(
@@ -54,7 +54,10 @@ def collect_facts(group: Group, topology: Topology, status: str | None) -> Strea
 
 
 def why_not_ready(topology: Topology, status: str | None = None) -> str:
-    """Kafka's protocol gives the cause only to members. Others see which topics exist."""
+    """Returns the likely reason why a streams group is not ready.
+
+    Kafka's protocol tells only members, so without `status` the reason is inferred from which topics exist.
+    """
     if missing := topology.missing(topology.sources):
         create = command("topic", "create", names=missing[:1])
         return f"it reads {some(missing)}, which {'does' if len(missing) == 1 else 'do'} not exist (`{create}`)"

@@ -33,7 +33,7 @@ class TransactionFacts(msgspec.Struct, kw_only=True):
     timeout_ms: int
     partitions: list[str]
     open_in: list[str] = []
-    """The partitions whose leaders have not written its marker."""
+    """The partitions whose leaders have not yet written the transaction's marker."""
     without_leader: list[str] = []
     last_write_ms: int | None = None
 

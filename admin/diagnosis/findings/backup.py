@@ -19,9 +19,9 @@ from protocol.extensions.backup_status import SHARED_DISK_KEY, BackupReason
 URL: Final = "barnabas.backup.url"
 INTERVAL: Final = "barnabas.backup.interval.ms"
 LATE_S: Final = 60.0
-"""How long after its interval a backup point counts as missing."""
+"""How long a backup point may be overdue before it counts as missing."""
 UNPROVEN_S: Final = 3 * 3600.0
-"""A cluster checks its backup at least every hour."""
+"""How long a backup may go without a successful check. A cluster checks it at least every hour."""
 
 _REMEDIES: Final = {
     "failing": "check the store, its credentials, the backup's secret and the brokers' logs; the backup continues "

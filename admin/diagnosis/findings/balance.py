@@ -18,9 +18,12 @@ from common.quantities import count_text, size_text
 from protocol.ids import TopicPartition
 
 ABOVE_MEAN: Final = 1.25
-"""Well above the tolerance of `cluster rebalance`, so that the finding does not come and go."""
+"""The multiple of the mean load above which a broker counts as overloaded.
+
+It is well above the tolerance of `cluster rebalance`, so that the finding does not come and go.
+"""
 _MEASURES: Final = (("bytes", 100_000_000), ("replicas", 10), ("leaders", 10))
-"""The fields of a load, each with the least excess that is worth a finding."""
+"""The fields of `Load` to compare, each with the least excess over the mean that is reported."""
 
 
 def find(snapshot: Snapshot) -> Iterator[Finding]:
@@ -72,7 +75,10 @@ def _problems(loads: dict[int, Load]) -> dict[str, tuple[float, str]]:
 
 
 def _layout(snapshot: Snapshot) -> Layout:
-    """Each broker counts as one unlimited directory: `cluster rebalance` reports the limits of disks."""
+    """Builds the rebalance planner's input from a snapshot.
+
+    Each broker counts as one unlimited log directory, because `cluster rebalance` reports the limits of disks.
+    """
     hosts = list_hosts(snapshot)
     brokers = {
         each.id: Broker(

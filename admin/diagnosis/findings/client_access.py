@@ -79,7 +79,10 @@ def _of_listener(probe: AccessProbe, broker: Broker, snapshot: Snapshot) -> Iter
 def _of_closed_port(
     probe: AccessProbe, broker: Broker, snapshot: Snapshot, name: str, subject: str
 ) -> Iterator[Finding]:
-    """The evidence of the other nodes comes first, because only this machine may lack a route."""
+    """Yields a finding for a client port that this machine cannot reach, unless other nodes already report it.
+
+    What the other nodes see takes precedence, because only this machine may lack a route.
+    """
     wanted = broker.id, CLIENTS_LISTENER
     by_peers = [each for peer in snapshot.brokers for each in peer.health.report.listeners]
     is_reached = any((each.node, each.name) == wanted and each.failing_ms is None for each in by_peers)

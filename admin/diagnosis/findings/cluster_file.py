@@ -13,7 +13,10 @@ from admin.diagnosis.snapshot import Snapshot
 from protocol.extensions.apply_status import ApplyState, ApplyStatus
 
 PENDING_MS: Final = 120_000
-"""A file is pending for a moment at each start, and between an edit and `barnabas apply`."""
+"""How long a cluster file may stay unapplied without being a problem.
+
+It is briefly pending at each start, and between an edit and `barnabas apply`.
+"""
 _REMEDIES: Final = {
     ApplyState.APPLIED: "if this cluster needs them, set authorizer.class.name, and apply it again",
     ApplyState.PENDING: "review the missing changes, and apply them",

@@ -1,4 +1,7 @@
-"""Reports replicas with different records. It recommends no side: two reverted disks outnumber the intact one."""
+"""Reports replicas that have different records.
+
+It does not recommend which to keep, because the majority may be wrong: two reverted disks outnumber the intact one.
+"""
 
 from __future__ import annotations
 

@@ -36,7 +36,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def find_undecided(snapshot: Snapshot) -> Iterator[FindingKey]:
-    """Yields the problems that a broker cannot rule out, because it has restarted within the last day."""
+    """Yields the keys of disk-filling findings that cannot be ruled out, as the broker restarted within a day."""
     for broker in snapshot.brokers:
         for each in broker.log_dirs:
             if each.path not in broker.forecast.full_in_s:

@@ -102,7 +102,7 @@ def _describe_backlog(backlog: Backlog, snapshot: Snapshot) -> Finding:
 
 
 def find_undecided(snapshot: Snapshot) -> Iterator[FindingKey]:
-    """Yields the problems that a coordinator cannot rule out, because it has only recently begun to sample."""
+    """Yields the keys of lag findings that cannot be ruled out yet, as the coordinator has only begun to sample."""
     yield from ((kinds.GROUP_STUCK, "", each.group) for each in snapshot.backlogs)
     for each in snapshot.lags:
         lag = each.total

@@ -1,4 +1,4 @@
-"""Asks of each machine what stops if it is lost, by the rules of `can-stop`.
+"""Checks what would stop if a single machine were lost, by the rules of `can-stop`.
 
 It judges the assignment of replicas and votes as if all nodes ran and were in sync, so a restart changes no finding.
 """
@@ -24,9 +24,9 @@ from protocol.extensions.node_status import HOSTS
 from protocol.features import KRAFT_VERSION
 
 MACHINES_MIN: Final = 3
-"""Fewer machines cannot tolerate the loss of each, so their findings are only notes."""
+"""The fewest machines that can tolerate the loss of any one. In smaller clusters, these findings are only notes."""
 _UNAVOIDABLE: Final = Allowances(single_replica=True, min_isr_equals_replicas=True)
-"""No assignment helps such a topic, and it has findings of its own."""
+"""The risks that this check ignores: no replica placement fixes them, and they have findings of their own."""
 
 
 def find(snapshot: Snapshot) -> Iterator[Finding]:
@@ -63,7 +63,7 @@ def _count_known(machines: Mapping[int, Machine]) -> int:
 
 
 def _find_all_machines(snapshot: Snapshot) -> dict[int, Machine]:
-    """Includes those of dedicated controllers, unless the brokers' hosts say nothing."""
+    """Returns the machine of each node. Dedicated controllers are included only if some broker's host is known."""
     hosts = list_hosts(snapshot)
     if snapshot.quorum is not None and _count_known(find_machines(hosts)):
         hosts = {each.id: each.host for each in snapshot.quorum.voters} | hosts

@@ -42,7 +42,10 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def find_closed_ports(snapshot: Snapshot) -> list[UnreachableListener]:
-    """A fenced broker has a finding of its own. It may be cut off, and then blames all the others."""
+    """Returns the listeners that other nodes cannot reach, ignoring fenced brokers.
+
+    A fenced broker has its own finding. It may be cut off, and would then report all others as unreachable.
+    """
     reports = {each.id: each.health.report for each in snapshot.brokers if not each.is_fenced}
     return [each for each in find_unreachable(reports, FAULT_AFTER_MS) if each.listener.node in reports]
 

@@ -59,7 +59,7 @@ def _find_difference(snapshot: Snapshot, key: str, kind: kinds.Kind, consequence
 
 
 def _format_setting(broker: Broker, key: str) -> str | None:
-    """Returns the synonym that is in effect, as the owner has written it."""
+    """Returns a broker's setting as `name=value`, under the synonym that is in effect; None if it has none."""
     names = [each.name for each in list_synonyms(key) if each.name in broker.configs]
     return f"{names[0]}={broker.configs[names[0]]}" if names else None
 

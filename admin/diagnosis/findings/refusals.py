@@ -1,4 +1,7 @@
-"""Reports what the brokers keep refusing or dropping. Apache Kafka and release 0.4 report nothing of it."""
+"""Reports requests and records that the brokers keep refusing or dropping.
+
+Apache Kafka and release 0.4 do not provide this data.
+"""
 
 from __future__ import annotations
 
@@ -57,7 +60,7 @@ _INVALID_REQUESTS: Final = {
         "set its SASL mechanism to one of the listener's sasl.enabled.mechanisms (after `init`, SCRAM-SHA-512)",
     ),
 }
-"""The text and the remedy for each error."""
+"""The finding's text and remedy for each error code of an invalid request."""
 _OTHER_INVALID_REQUEST: Final = ("a client's requests fail with {error}", "check the applications' logs for the cause")
 
 
@@ -83,7 +86,10 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _has_note(key: RefusalKey) -> bool:
-    """Whether a single refusal is worth a note. A member is fenced whenever its successor starts before it stops."""
+    """Whether even a single refusal of this kind is reported as a note.
+
+    A fenced static member is not: that happens whenever its successor starts before it stops.
+    """
     return key.kind is RefusalKind.DENIAL or find_member_cause(key) not in (None, MemberCause.INSTANCE_ID_FENCED)
 
 
@@ -318,4 +324,4 @@ _DESCRIPTIONS: Final = {
     RefusalKind.EXPIRED: _describe_expired,
     RefusalKind.MEMBER: _describe_members,
 }
-"""Each returns a text and a remedy."""
+"""The function that returns the finding's text and remedy, for each kind of refusal."""

@@ -24,7 +24,7 @@ from protocol.ids import TopicPartition
 
 
 class Case(NamedTuple):
-    """The first subject of a finding, for which the remedy is written out."""
+    """The input of a safeguard's remedy. If a finding covers several subjects, the remedy is written for the first."""
 
     snapshot: Snapshot
     broker: int
@@ -36,7 +36,7 @@ class Case(NamedTuple):
 
 
 def _unset_setting(case: Case) -> str:
-    """The subject is `cluster KEY`, `broker ID KEY` or `topic NAME KEY`."""
+    """Returns the remedy for an unusable setting. The subject is `cluster KEY`, `broker ID KEY` or `topic NAME KEY`."""
     kind, *names = case.subject.split(" ")
     if kind == "topic" and names[-1] == "log.cleanup.policy":
         own_policy = case.command("config", "set", kind, names=(names[0], "cleanup.policy=delete"))
@@ -102,7 +102,7 @@ def _return_backup_store(case: Case) -> str:
 
 
 def _return_tiered_store(case: Case) -> str:
-    """The subject is `store ID`."""
+    """Returns the remedy for a tiered store that was replaced. The subject is `store ID`."""
     setting = f"barnabas.tiered.accept.store={case.subject.removeprefix('store ')}"
     return join_steps(
         f"mount the volume on broker {case.broker}, or bring the bucket back",
@@ -146,7 +146,7 @@ def _recover_records(case: Case) -> str:
 
 
 def _keep_one_history(case: Case) -> str:
-    """A repair has met the difference, and no comparison has found the sides."""
+    """Returns the remedy for replicas that a repair found to differ, before a comparison has shown which ones."""
     return join_steps(
         advise("compare the replicas", case.command("cluster", "scrub")),
         advise(
@@ -239,7 +239,7 @@ REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], str]]]] = {
 }
 assert REMEDIES.keys() == set(Reason)
 _BLOCKED_IN_0_3: Final = "readers of this replica stop at"
-"""Brokers of release 0.3 show a blockage only by this text."""
+"""The text by which brokers of release 0.3 report that readers of a replica are blocked."""
 _OF_LATER_RELEASE: Final = (Severity.WARNING, lambda case: f"search the log of broker {case.broker} for 'Safeguard'")
 
 

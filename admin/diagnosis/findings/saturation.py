@@ -20,7 +20,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _describe(snapshot: Snapshot, broker: Broker) -> Iterator[tuple[kinds.Kind, str, str]]:
-    """Yields the kind, text and remedy of each finding."""
+    """Yields the kind, text and remedy for each resource that a broker is short of."""
     status = broker.saturation
     if cpu := status.cpu:
         join = ["sudo barnabas join ID HOST --key cluster.key"] if is_generated(snapshot) else []

@@ -1,4 +1,4 @@
-"""What the scrubbers have found. Holes that stay are safeguards."""
+"""Reports the results of the brokers' log scrubbers. Damage that stays unrepaired is reported as a safeguard."""
 
 from __future__ import annotations
 
@@ -34,6 +34,6 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def last_pass_age_s(snapshot: Snapshot) -> float | None:
-    """Returns the age of the oldest of the brokers' last passes; None unless each has finished one."""
+    """Returns the longest time since any broker finished a scrub pass; None unless each has finished one."""
     ages = [each.scrub.age_s for each in snapshot.brokers if each.scrub is not None and each.scrub.age_s is not None]
     return max(ages) if ages and len(ages) == len(snapshot.brokers) else None

@@ -34,7 +34,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _describe_gaps(broker: Broker) -> Finding:
-    """One finding has all parts, because a broker that hangs fails most of them."""
+    """Returns one finding for all parts that could not be collected from a broker, as a hung broker fails most."""
     return Finding(
         kinds.NOT_LOOKED_AT,
         Severity.NOTE,

@@ -1,4 +1,4 @@
-"""Finds the topics of a generated cluster that are less durable than its defaults, and that the owner has not accepted.
+"""Finds topics in a `barnabas init` cluster that are less durable than its defaults, unless they were accepted.
 
 Each topic has its own finding, so that the watcher reports a new one while others remain. If the nodes differ, the
 weakest default counts: nodes that join have the defaults for three, which are promised only after `cluster grow`.
@@ -52,7 +52,10 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def count_promised_replicas(snapshot: Snapshot) -> int:
-    """Brokers that are down count, so that a restart neither begins nor ends a finding."""
+    """Returns the replication factor that topics should have: the lowest default, capped by the number of brokers.
+
+    Brokers that are down count too, so that a restart neither raises nor clears a finding.
+    """
     return min(min(_read_numbers(snapshot, "default.replication.factor"), default=1), len(snapshot.brokers))
 
 
@@ -66,7 +69,7 @@ def _read_numbers(snapshot: Snapshot, key: str) -> list[int]:
 
 
 def _find_missing_minimum(snapshot: Snapshot, defaults: _Defaults) -> Iterator[Finding]:
-    """An older release has grown such a cluster. An explicit 1 is the owner's choice."""
+    """Reports a grown cluster with no minimum replication factor, as older releases left it. An explicit 1 is fine."""
     if defaults.replicas >= _GROWN_REPLICAS and any(MIN_REPLICAS in each.default_keys for each in snapshot.brokers):
         yield Finding(
             kinds.MIN_REPLICAS_UNSET,
