@@ -1,8 +1,8 @@
 """Decides whether the records of one group in one topic have waited too long. A pure state machine.
 
-Members do not matter, because a crashed consumer is none. A group is watched once it has consumed steadily, which batch
-jobs and tests never do, or if it has its own limit. A stall lasts until the offset moves, no record is left, or the
-total backlog of the partition's member reaches a new low. Such a member is not too slow either.
+A group is watched once it has consumed steadily, which batch jobs and tests never do, or if it has its own limit. It
+need not have members, because a crashed consumer leaves none. A stall lasts until the offset moves, no record is left,
+or the total backlog of the partition's member reaches a new low. Such a member is not reported as too slow either.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ RANKS: Final = {each: rank for rank, each in enumerate(BacklogKind)}
 
 class GroupPolicy(NamedTuple):
     limit_s: float
-    """It is infinite if the owner has turned it off."""
+    """How long the group's records may wait before it is reported. Infinite if reporting is turned off."""
     has_own_limit: bool = False
     is_queue: bool = False
 
@@ -37,7 +37,7 @@ class Verdict(NamedTuple):
 class BacklogTracker:
     def __init__(self, state: WatchedTopic) -> None:
         self.state = state
-        """The part that survives a restart."""
+        """The part of the tracker's state that survives a restart."""
         self._active_s = -math.inf
         self._consumed_s = 0.0
         self._subscriptions_changed_s = math.inf
@@ -45,7 +45,10 @@ class BacklogTracker:
         self._is_limit_raised = False
 
     def note_subscriptions(self, has_own_members: bool, thresholds: Thresholds, now_s: float) -> None:
-        """Members also differ during a deployment that drops the topic, so only a lasting change counts."""
+        """Records whether only some of the group's members subscribe to the topic.
+
+        Subscriptions also differ during a deployment that drops the topic, so only a lasting change counts.
+        """
         is_change = has_own_members != self.state.has_own_members
         self._subscriptions_changed_s = min(self._subscriptions_changed_s, now_s) if is_change else math.inf
         if now_s - self._subscriptions_changed_s >= STEADY_AFTER_LIMITS * thresholds.stuck_s:
@@ -55,7 +58,10 @@ class BacklogTracker:
     def update(
         self, positions: Mapping[int, Position], policy: GroupPolicy, thresholds: Thresholds, now_s: float, now_ms: int
     ) -> Verdict | None:
-        """Is called after each sample, with the cluster's thresholds. Returns the worst partition."""
+        """Evaluates the topic's partitions after a sample, and returns the verdict on the worst one, if any.
+
+        `thresholds` are the cluster's, not the group's.
+        """
         is_steady = self.state.is_steady or self._count_activity(positions.values(), thresholds, now_s)
         self._is_limit_raised |= policy.limit_s > self._limit_s
         self._limit_s = policy.limit_s
@@ -75,7 +81,10 @@ class BacklogTracker:
         return max(verdicts, key=lambda each: (RANKS[each.kind], each.waited_s), default=None)
 
     def _count_activity(self, positions: Collection[Position], thresholds: Thresholds, now_s: float) -> bool:
-        """Returns whether the group is steady. Working off a backlog does not count, because batch jobs do that."""
+        """Adds up how long the group has consumed without a long pause, and returns whether it now counts as steady.
+
+        Working off a backlog does not count, because batch jobs do that.
+        """
         if any(each.has_members or each.commit_s > self._active_s for each in positions):
             pause_s = now_s - self._active_s
             self._active_s = now_s
@@ -130,7 +139,7 @@ def _find_stall(position: Position, known: Stall | None, limit_s: float, now_s: 
 
 
 def _measure_blocked_s(position: Position, now_s: float) -> float | None:
-    """Returns how long the group has stayed before records beyond the last stable offset; None without any."""
+    """Returns how long an open transaction has blocked the group at the last stable offset; None if none does."""
     history = position.history
     if history.end is None or history.unstable is None or position.has_unread_offsets:
         return None

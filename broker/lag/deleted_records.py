@@ -3,8 +3,8 @@
 A commit below the log's start is no loss in itself, because consumers fetch long before they commit. So deleted offsets
 count once the group's commit is overdue, or if a commit jumps over them. Compaction does not move the log's start.
 
-Without members, nothing shows that a consumer was running between two commits. It is assumed that none was, and the
-loss is uncertain. So is one of records that a member may have fetched.
+If a group has no members, nothing shows whether a consumer ran between two commits. It is assumed that none did, and
+the loss is marked as uncertain. The same goes for records that a member may have fetched.
 """
 
 from __future__ import annotations
@@ -14,9 +14,9 @@ from typing import Final, NamedTuple
 import msgspec
 
 MARKERS_MAX: Final = 10
-"""So many deleted offsets may all have been transaction markers, unless a search had found a record."""
+"""The most deleted offsets that are assumed to be only transaction markers, unless a search found a record."""
 JUMP_STEPS: Final = 2
-"""A commit has skipped deleted offsets if they are more than so many times those of the commit before."""
+"""A commit counts as skipping deleted offsets if they exceed this multiple of the previous commit's advance."""
 
 
 class Loss(NamedTuple):
@@ -26,24 +26,30 @@ class Loss(NamedTuple):
 
 class DeletedRecords(msgspec.Struct, eq=False, gc=False):
     lost: int = 0
-    """The offsets that a commit has skipped, and that are not yet reported."""
+    """The number of deleted offsets that a commit has skipped, and that are not yet reported."""
     is_lost_certain: bool = False
     pending: int = 0
-    """The deleted offsets that the group may still commit."""
+    """The number of deleted offsets that the group may have fetched, and may still commit."""
     has_record: bool = False
-    """Whether a search had found a record among those."""
+    """Whether a search had found a real record among the pending offsets."""
     has_record_without_members: bool = False
-    """Whether such a record was deleted while the group had no members."""
+    """Whether a real record among the pending offsets was deleted while the group had no members."""
     is_confirmed: bool = False
-    """Whether they were pending at the sample before. Kafka Streams deletes what it has committed a moment ago."""
+    """Whether offsets were already pending at the previous sample.
+
+    One sample is not enough, because Kafka Streams deletes records right after committing them.
+    """
     pending_to: int = 0
     settled_to: int = 0
     """The offsets before this one are reported, or were deleted while the group was not watched."""
     step: int = 0
-    """How far the last commit has moved, if it has left the group behind."""
+    """How far the last commit advanced, if the group was still behind afterwards; otherwise 0."""
 
     def note_commit(self, before: int, after: int, start: int, *, is_behind: bool, had_members: bool) -> None:
-        """`start` is a log start offset that was read earlier than the commit `before` was last seen."""
+        """Records that the committed offset moved from `before` to `after`, and counts deleted offsets it skipped.
+
+        `start` must be a log start offset that was read before the commit `before` was last seen.
+        """
         deleted = start - max(before, self.settled_to)
         has_jumped = self.step > 0 and after >= start and deleted > JUMP_STEPS * self.step
         # A commit of exactly the log's start is that of an application which deletes what it has processed.
@@ -55,7 +61,10 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
         self._settle(self.settled_to)
 
     def note_start(self, start: int, first_unread: int, *, is_readable: bool, has_members: bool) -> None:
-        """`is_readable` says whether a record is known to be at `first_unread`."""
+        """Records a new log start offset, and counts the unread offsets below it as pending.
+
+        `is_readable` says whether a record is known to be at `first_unread`.
+        """
         self.is_confirmed = self.pending > 0
         if (count := start - max(first_unread, self.pending_to)) > 0:
             self.pending += count
@@ -64,7 +73,7 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
             self.has_record_without_members |= is_readable and not has_members
 
     def skip_to(self, start: int) -> None:
-        """Ignores the deletions up to `start`, as while the group is not watched. Pending ones stay."""
+        """Ignores deletions up to `start`, for example while the group is not watched. Pending offsets stay pending."""
         self.is_confirmed = self.pending > 0
         self.settled_to = self.pending_to = max(start, self.pending_to)
 
@@ -73,7 +82,7 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
         self._settle(self.pending_to)
 
     def take(self, *, is_commit_overdue: bool, had_members: bool) -> Loss:
-        """Returns how many offsets are lost, each only once."""
+        """Returns the offsets that were lost since the last call."""
         lost, self.lost = self.lost, 0
         is_certain = lost > 0 and self.is_lost_certain
         if is_commit_overdue and self.is_confirmed and (self.has_record or self.pending > MARKERS_MAX):

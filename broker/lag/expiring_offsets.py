@@ -1,4 +1,4 @@
-"""Notices when the offsets of a reported group expire. Its problem would otherwise end as if it were solved.
+"""Detects when the offsets of a stalled group expire, which would otherwise look as if the stall were resolved.
 
 A tombstone does not say why it was written. Offsets that are gone before they were due to expire have been deleted.
 """
@@ -29,7 +29,10 @@ class ExpiringOffsets:
         self._positions: Mapping[Key, Position] = {}
 
     def note_stalls(self, stalled: Collection[Key], list_positions: Callable[[], Mapping[Key, Position]]) -> None:
-        """An offset that has gone during this sample stays here for `take_expired`."""
+        """Records when the offsets of stalled partitions will expire.
+
+        Offsets already gone are kept for `take_expired`.
+        """
         self._due_ms = {key: due_ms for key, due_ms in self._due_ms.items() if self._is_gone(key)}
         positions = list_positions() if stalled or self._due_ms else {}
         self._positions = {**self._positions, **positions} if self._due_ms else positions

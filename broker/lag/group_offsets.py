@@ -1,4 +1,7 @@
-"""Reads how far groups and queues have come, and their limits. The coordinator may change between two steps."""
+"""Reads the offsets, assignments and lag limits of groups from their coordinator.
+
+The coordinator's state may change between two steps of a generator.
+"""
 
 from __future__ import annotations
 
@@ -28,12 +31,12 @@ if TYPE_CHECKING:
 NO_COMMIT: Final = -1
 QUEUE_TIMEOUT_S: Final = 5.0
 MEMBERS_COMPARED: Final = 32
-"""This bounds the cost of a sample."""
+"""The most members whose subscriptions are compared, which bounds the cost of a sample."""
 CONSOLE_GROUPS: Final = ("console-consumer-", "console-share-consumer")
-"""Kafka's console consumers choose such names. Nobody needs to hear that one was closed."""
+"""The prefixes of the group ids of Kafka's console consumers. Closing one of them should raise no alarm."""
 
 Key = tuple[TopicPartition, Uuid]
-"""With its id, a topic that is created again begins a new history."""
+"""A partition with its topic's id, so that a recreated topic begins a new history."""
 TopicKey = tuple[str, Uuid]
 TopicOffsets = dict[TopicKey, dict[int, int]]
 """Offsets by topic and partition."""
@@ -45,7 +48,7 @@ def has_members(shard: GroupShard, group_id: str, topic: str) -> bool:
 
 
 def has_left_topic(shard: GroupShard, group_id: str, topic: str) -> bool:
-    """During a rebalance, the subscriptions are not yet known."""
+    """Whether a stable group no longer subscribes to a topic. False during a rebalance, when that is unknown."""
     group = shard.groups.get(group_id)
     return group is not None and group.state_name == "Stable" and not group.is_subscribed_to(topic)
 
@@ -65,7 +68,7 @@ def find_partly_subscribed(shard: GroupShard, group_id: str) -> Collection[str] 
 
 
 def read_assignments(shard: GroupShard, group_id: str, image: MetadataImage) -> Iterator[list[TopicPartition]]:
-    """Yields the partitions of each member. Those of a queue's workers overlap, so it has none."""
+    """Yields the partitions assigned to each member. Yields nothing for a share group, whose assignments overlap."""
     if (classic := shard.classic.groups.get(group_id)) is not None:
         for each in list(classic.members.values()):
             yield _decode_assignment(each.assignment)
@@ -81,7 +84,7 @@ def read_assignments(shard: GroupShard, group_id: str, image: MetadataImage) -> 
 
 
 def _decode_assignment(data: bytes) -> list[TopicPartition]:
-    """A client chooses these bytes, and they are empty during a rebalance."""
+    """Decodes a classic member's assignment. Returns no partitions for invalid bytes, or empty ones in a rebalance."""
     try:
         assignment, _ = decode_versioned(ConsumerProtocolAssignment, data, allow_newer=True)
     except DecodeError:
@@ -107,8 +110,10 @@ def read_commits(
 def find_expected(
     shard: GroupShard, group_id: str, image: MetadataImage, earlier: Mapping[str, Collection[int]]
 ) -> Iterator[tuple[TopicKey, dict[int, int]]]:
-    """Yields the partitions in which a group should commit, with `NO_COMMIT`. Those of `earlier` members remain after
-    a crash."""
+    """Yields the partitions in which a group is expected to commit, each with `NO_COMMIT` as its offset.
+
+    The partitions in `earlier` are included, so that they are still expected after their members have crashed.
+    """
     topics = image.topics.by_name
     for name in sorted(_read_subscriptions(shard, group_id)):
         if name in topics:
@@ -132,7 +137,7 @@ def _read_subscriptions(shard: GroupShard, group_id: str) -> Collection[str]:
 async def read_queue(
     groups: GroupCoordinator, shard: GroupShard, group_id: str, image: MetadataImage
 ) -> TopicOffsets | None:
-    """Returns the offsets that a queue would have if it had completed its records in order; None if that fails."""
+    """Returns the offsets that a share group would have if it had completed its records in order; None on failure."""
     if (group := shard.share.groups.get(group_id)) is None:
         return {}
     topics = image.topics.by_id

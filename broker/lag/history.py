@@ -1,4 +1,4 @@
-"""When the end of a partition passed which offset, in bounded memory. Pure."""
+"""Remembers when a partition's end reached each offset, in bounded memory. Pure."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ NO_WAIT: Final = Age(0.0)
 
 
 class EndOffsetHistory:
-    """Has the time at which each end offset was first seen. Dropping a sample can only shorten a reported wait."""
+    """The times at which a partition's end offsets were first seen. Dropping a sample can only shorten a wait."""
 
     __slots__ = ("_ends", "_known_from", "_times", "failures", "start", "unstable")
 
@@ -22,7 +22,7 @@ class EndOffsetHistory:
         self._ends = array("q")
         self._times = array("d")
         self._known_from = 0
-        """The records before this offset may be older than the first sample says."""
+        """The offset below which records may be older than the first sample suggests."""
         self.start = 0
         """The log start offset."""
         self.failures = 0
@@ -39,7 +39,7 @@ class EndOffsetHistory:
         return self._ends[-1] if self._ends and not self.failures else None
 
     def sample(self, end: int, high_watermark: int, lowest_commit: int, now_s: float) -> bool:
-        """Returns whether a group was behind, so that `start` matters."""
+        """Adds a sample of the partition. Returns whether a group was behind, so the caller must update `start`."""
         is_caught_up = len(self._ends) == 1 and high_watermark == end == self._ends[0] <= lowest_commit
         if is_caught_up and not self.failures and self.unstable is None:
             return False
@@ -62,7 +62,10 @@ class EndOffsetHistory:
             self._downsample(now_s)
 
     def add_high_watermark(self, offset: int, now_s: float) -> None:
-        """Is called after `add`, with an offset that was read before that one."""
+        """Adds a sample of the high watermark.
+
+        Call it after `add`, with an offset that was read before the end offset.
+        """
         if offset <= self._ends[-1]:
             self.unstable = None
             return
@@ -82,7 +85,7 @@ class EndOffsetHistory:
             self._known_from = self._ends[0]
 
     def _downsample(self, now_s: float) -> None:
-        """Drops the samples whose neighbours are closest for their age, so the error stays a small share of a wait."""
+        """Thins out samples that are close together relative to their age, so a wait's relative error stays small."""
         times = self._times
 
         def error(index: int) -> float:

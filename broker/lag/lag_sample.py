@@ -16,9 +16,12 @@ class LagSample(NamedTuple):
 
 
 def sum_positions(positions: Collection[Position], partitions: int, now_s: float) -> LagSample:
-    """Without a commit, the records since the group came are the least that it has to read. As in `summarize`, topics
-    that the members no longer read have no wait. `partitions` counts all of its topics: a group without members has
-    positions only where it has committed."""
+    """Sums a group's lag over its partitions, and finds its longest wait.
+
+    In a partition without a commit, the records that arrived since the group was first seen are a lower bound. As in
+    `summarize`, topics that the members no longer read have no wait. `partitions` counts the partitions of all the
+    group's topics, because a group without members has positions only where it has committed.
+    """
     has_members = any(each.has_members for each in positions)
     lag, waited_s, is_lag_unknown, is_wait_unknown = 0, 0.0, False, False
     for each in positions:

@@ -1,4 +1,4 @@
-"""Decides whether one member of a group works off its total backlog. Pure.
+"""Decides whether one member of a group is reducing its total backlog. Pure.
 
 A client library hands its application one partition's fetch after the other. During a replay, a partition can therefore
 wait for longer than the limit although its member works at full speed.
@@ -18,15 +18,19 @@ from broker.lag.position import Position
 
 
 def has_old_records(position: Position, limit_s: float) -> bool:
-    """Only commits of such records count. Otherwise the ups and downs of busy partitions would hide a stuck one."""
+    """Whether a partition's records have waited at least half the limit.
+
+    Only commits of such records count as progress. Otherwise busy partitions would hide a stuck one.
+    """
     return position.longest_wait_s >= limit_s / 2
 
 
 def track_commits(positions: Collection[Position]) -> bool:
-    """Is called after each sample. Returns whether a commit has left a smaller backlog than the one before.
+    """Updates the backlog growth after a sample. Returns whether a commit left less backlog than the previous one.
 
-    Until records have waited for the limit, the low begins again with each sample, so even a member that is too slow
-    reaches one with each rare commit."""
+    A new low alone is too weak a test: until records have waited for the limit, the low is reset at each sample, so
+    even a member that is too slow reaches one with each rare commit.
+    """
     total = sum(each.above_commit + each.growth for each in positions)
     has_moved = any(each.last_move for each in positions)
     for each in positions:
@@ -35,7 +39,7 @@ def track_commits(positions: Collection[Position]) -> bool:
 
 
 def note_progress(positions: Collection[Position], limit_s: float, now_s: float) -> None:
-    """Takes the partitions of one member after a sample. Marks them if a commit takes their backlog to a new low."""
+    """Marks one member's partitions as making progress if a commit took their total backlog to a new low."""
     moved = [each for each in positions if each.last_move is not None]
     has_shrunk = track_commits(positions)
     if _begins_again(positions, moved, limit_s, now_s):
@@ -56,7 +60,10 @@ def note_progress(positions: Collection[Position], limit_s: float, now_s: float)
 
 
 def _works_off_backlog(position: Position, limit_s: float) -> bool:
-    """Takes a partition that has moved. If it commits rarely, its records get old although it keeps up."""
+    """Whether a partition whose offset has moved is reducing a real backlog.
+
+    A partition that merely commits rarely is not: its records get old although it keeps up.
+    """
     earlier_wait = position.last_move.earlier_wait if position.last_move else None
     is_age_known = earlier_wait is not None and not earlier_wait.is_lower_bound
     keeps_up = is_age_known and position.longest_wait_s < limit_s and position.sampled_wait_s < limit_s / 2
@@ -64,7 +71,7 @@ def _works_off_backlog(position: Position, limit_s: float) -> bool:
 
 
 def _begins_again(positions: Collection[Position], moved: list[Position], limit_s: float, now_s: float) -> bool:
-    """Whether the earlier low says nothing about the member's speed: it is from before an import, or a long pause."""
+    """Whether to reset a member's lowest backlog, because it dates from before a bulk import or a long pause."""
     if all(each.longest_wait_s < limit_s for each in positions):
         return True
     pause_s = min(each.last_move.pause_s if each.last_move else now_s - each.moved_s for each in positions)

@@ -52,11 +52,11 @@ if TYPE_CHECKING:
 PARTITIONS_AT_ONCE: Final = 500
 LOCAL_PARTITIONS_AT_ONCE: Final = 32
 SEARCHES_MAX: Final = 200
-"""The limit for one sample. The others follow in the next ones."""
+"""The most searches for a readable record in one sample. The remaining ones happen in later samples."""
 UNUSED_GROUP_INTERVALS: Final = 6
-"""A cluster collects thousands of groups without members or commits. Only every so many samples read those."""
+"""Groups without members or recent commits are read only once in this many samples, as there can be thousands."""
 OVERDUE_S: Final = 30.0
-"""If the next sample is so late, the last one no longer describes the present."""
+"""How long the next sample may be overdue before the last one counts as outdated."""
 
 
 class _RemotePartition(NamedTuple):
@@ -169,7 +169,7 @@ class LagMonitor:
         group.offsets = offsets
 
     async def _read_queue(self, group: SampledGroup) -> None:
-        """If that fails, the queue keeps its last verdict."""
+        """Reads a share group's offsets into `group.offsets`. If that fails, the group keeps its last verdict."""
         group.offsets = await read_queue(self._groups, group.shard, group.id, self._image())
 
     def _find_partitions(self, groups: list[SampledGroup], lowest: TopicOffsets) -> Iterator[None]:
@@ -204,7 +204,7 @@ class LagMonitor:
                 behind[partition].start = start
 
     def _sample_local_partitions(self, lowest: TopicOffsets, remote: list[_RemotePartition]) -> Iterator[None]:
-        """Adds those that this broker does not lead to `remote`."""
+        """Samples the partitions that this broker leads, and appends the others to `remote`."""
         histories: dict[TopicKey, dict[int, EndOffsetHistory]] = {}
         for key, offsets in lowest.items():
             known = self._histories.get(key, {})
@@ -285,7 +285,7 @@ class LagMonitor:
                 yield group.id, sum_positions(positions, partitions, self._sampled_s), not group.is_unused, topics
 
     def report_backlogs(self) -> Iterator[Backlog]:
-        """Yields the verdicts of the last sample."""
+        """Yields the backlogs found by the last sample, and an UNDECIDED one for each group not yet sampled."""
         if self._thresholds().interval_s <= 0:
             return
         shards = self._find_shards()
@@ -308,7 +308,10 @@ class LagMonitor:
         only: str | None = None,
         is_visible: Callable[[str, str], bool] = lambda group, topic: True,
     ) -> AsyncIterator[GroupLag]:
-        """Yields all groups that have offsets, or `only` one with its partitions. `pause` ends a time slice."""
+        """Yields the lag of each group that has offsets, or of the group `only` with details per partition.
+
+        `pause` is awaited regularly, to let other work run on the event loop.
+        """
         thresholds = self._thresholds()
         if thresholds.interval_s <= 0:
             return
@@ -341,7 +344,7 @@ class LagMonitor:
                 yield lag
 
     def _find_unknown_lags(self, group_id: str) -> Iterator[TopicPartition]:
-        """Yields the partitions that have got records since the members came, and had no commit at the last sample."""
+        """Yields the partitions that have received records since the members joined, but have no commit yet."""
         for (name, _), positions in self._sampled[group_id].topics.items() if group_id in self._sampled else ():
             for number, each in positions.items():
                 if not each.has_commit and each.has_members and each.has_unread_offsets:
@@ -353,7 +356,7 @@ class LagMonitor:
                 yield shard, group_id
 
     def _preview(self, known: Position | None, committed: int, has_members: bool) -> Position:
-        """Returns the position with the changes since the last sample, without storing them."""
+        """Returns a position updated with the changes since the last sample, leaving the stored one unchanged."""
         if known is not None and not known.has_commit:
             known = None
         if known is not None and known.committed == committed and known.has_members == has_members:
@@ -373,7 +376,10 @@ class LagMonitor:
         own: Thresholds,
         retention: RetentionUsage,
     ) -> TimeLag:
-        """`own` has the group's limit instead of the cluster's."""
+        """Builds the time lag of one partition.
+
+        `own` is `thresholds` with the group's limit instead of the cluster's.
+        """
         now_s = self._clock.monotonic()
         waited = position.measure_wait(now_s)
         moved = Age(now_s - position.moved_s, not position.has_moved)

@@ -15,11 +15,11 @@ from protocol.extensions.group_lag import Age, GroupLag, Progress, TimeLag
 
 # These times count sampling intervals.
 KEEPING_UP_INTERVALS: Final = 4.5
-"""Records may always wait for so long."""
+"""For how many sampling intervals records may wait while the group still counts as keeping up."""
 SEARCH_AFTER_INTERVALS: Final = 2.5
 TREND_INTERVALS: Final = 2.5
 FEW_OFFSETS: Final = 100
-"""A lag up to this may well consist of transaction markers and aborted records."""
+"""The largest lag that may plausibly consist only of transaction markers and aborted records."""
 FAILURES_TOLERATED: Final = 3
 _RANKS: Final = {each: rank for rank, each in enumerate(Progress)}
 
@@ -31,10 +31,10 @@ class Thresholds(NamedTuple):
 
 class Move(NamedTuple):
     pause_s: float
-    """The time since the move before."""
+    """The time since the committed offset's previous move."""
     is_backwards: bool
     earlier_wait: Age | None
-    """The wait that the move before had left."""
+    """How long the oldest unread record had waited right after the previous move."""
 
 
 class Position(msgspec.Struct, eq=False, gc=False):
@@ -46,58 +46,61 @@ class Position(msgspec.Struct, eq=False, gc=False):
     commit_s: float = -math.inf
     """When the last commit was seen, even if it has repeated the offset."""
     commit_id: int | None = None
-    """The place of that commit in the coordinator's log."""
+    """The position of the last commit in the coordinator's log, which tells repeated commits apart."""
     had_members: bool = False
     has_members: bool = False
     """Whether members subscribe to the topic."""
     has_commit: bool = True
-    """Without one, `committed` is the end that the partition had when the group came."""
+    """Whether the group has committed here.
+
+    If not, `committed` is the partition's end when the group was first seen.
+    """
     is_watched: bool = False
     """Whether the group is expected to read, even without members."""
     idle_s: float = 0.0
-    """How long a record has waited since the last move, while there was a leader."""
+    """How long a record has waited since the committed offset last moved, counting only time with a leader."""
     stalled_s: float = 0.0
-    """The part of that time in which there were members."""
+    """The part of `idle_s` during which the group had members."""
     last_stall_s: float = 0.0
-    """The same before the last move, which shows how rarely the group commits."""
+    """The value of `stalled_s` before the last move, which shows how rarely the group commits."""
     wait_after_move: Age | None = None
     trend_s: float = -math.inf
     lag_trend: LagTrend | None = None
     trend: Progress = Progress.UNKNOWN
     skipped_to: int = 0
-    """Nothing is readable from the committed offset to this one."""
+    """The offset that a search has reached. There is no readable record between the committed offset and this one."""
     is_readable: bool = False
     """Whether the last search has found a record."""
     searched_s: float = -math.inf
     failed_searches: int = 0
     deleted: DeletedRecords = msgspec.field(default_factory=DeletedRecords)
     uncommitted_s: float = 0.0
-    """Like `idle_s`, but it goes on when the records are deleted."""
+    """How long a record has waited without a commit. Unlike `idle_s`, it keeps growing when records are deleted."""
     sampled_start: int = 0
     earlier_start: int = 0
-    """The log start offsets of the last two samples. Only the earlier one was read before `committed`."""
+    """The log start offset at the sample before last. Unlike `sampled_start`, it was read before `committed`."""
     sampled_end: int | None = None
     sampled_wait_s: float = 0.0
     idle_inputs: tuple[object, ...] | None = None
-    """Set while nothing is left to read or to report. Another sample with these inputs would change nothing."""
+    """The inputs of the last sample, if nothing is left to read or report. A sample with equal inputs is skipped."""
 
     # What the last sample has found, for `member_backlog.py`.
     last_move: Move | None = None
     growth: int = 0
-    """The offsets that have arrived, less those that were committed. Deleted ones do not count."""
+    """The change of the lag in the last sample: new offsets minus committed ones. Deleted offsets do not count."""
     longest_wait_s: float = 0.0
-    """That of the oldest unread record, before or after the move."""
+    """The wait of the oldest unread record in the last sample, before or after the commit, whichever is longer."""
 
     # What that module concludes.
     above_low: int = 0
-    """This partition's growth since the total backlog of its member was lowest."""
+    """How much this partition's lag has grown since its member's total backlog was lowest."""
     above_commit: int = 0
-    """Its growth since the member's last commit."""
+    """How much this partition's lag has grown since its member's last commit."""
     shrunk_s: float = -math.inf
-    """The last new low that was also below the backlog at the commit before."""
+    """When the member's backlog last reached a new low that was also below its level at the previous commit."""
     new_low_s: float = -math.inf
     is_member_catching_up: bool = False
-    """Whether that was within the limit, and since this partition's last move."""
+    """Whether the member's backlog reached a new low within the limit, and since this partition's offset moved."""
 
     @property
     def next_offset(self) -> int:
@@ -110,7 +113,7 @@ class Position(msgspec.Struct, eq=False, gc=False):
 
     @property
     def is_blocked(self) -> bool:
-        """Whether the group has read all up to an open transaction."""
+        """Whether the group has read everything up to an open transaction."""
         return self.next_offset == self.history.end and self.history.unstable is not None
 
     @property
@@ -122,17 +125,20 @@ class Position(msgspec.Struct, eq=False, gc=False):
         return self.is_expected_to_read and max(self.history.failures, self.failed_searches) > FAILURES_TOLERATED
 
     def is_unused(self, now_s: float, thresholds: Thresholds) -> bool:
-        """Whether nobody seems to read here. Consumers that assign their partitions themselves are no members."""
+        """Whether nobody seems to read this partition.
+
+        Commits count too, as consumers using assign() are not members.
+        """
         return not self.is_expected_to_read and now_s - max(self.moved_s, self.commit_s) > thresholds.stuck_s
 
     def note_commit(self, commit_id: int, now_s: float) -> None:
-        """The age of the first one is unknown."""
+        """Records the time of a new commit. The first commit seen gets no time, because its age is unknown."""
         if self.commit_id not in (None, commit_id):
             self.commit_s = now_s
         self.commit_id = commit_id
 
     def sample(self, committed: int, now_s: float, thresholds: Thresholds) -> None:
-        """Is called once per interval, after the history has its sample."""
+        """Updates the position with the committed offset. Call it once per interval, after sampling the history."""
         history = self.history
         inputs = committed, history.end, history.start, history.unstable, self.has_members, self.is_watched
         if inputs != self.idle_inputs:
@@ -204,7 +210,7 @@ class Position(msgspec.Struct, eq=False, gc=False):
             self.trend_s = now_s
 
     def _limit_stall(self, stalled_s: float, waited_s: float) -> float:
-        """A stall is no older than the oldest unread record, unless retention keeps deleting unread ones."""
+        """Caps a stall's duration at the wait of the oldest unread record, unless retention deletes unread records."""
         loses_records = self.committed < self.history.start and (self.is_readable or not self.skipped_to)
         return stalled_s if waited_s and loses_records else min(stalled_s, waited_s)
 
@@ -220,7 +226,7 @@ class Position(msgspec.Struct, eq=False, gc=False):
         self.wait_after_move = self.history.measure_wait(self.next_offset, now_s)
 
     def take_lost(self, limit_s: float, *, is_reported: bool = False) -> Loss:
-        """Is called after `sample`. Returns how many offsets were deleted unread, each only once."""
+        """Returns the offsets that were deleted unread since the last call. Call it after `sample`."""
         has_lost_members = self.had_members and not self.has_members  # Nobody is left who could have fetched them.
         is_overdue = is_reported or has_lost_members or self.uncommitted_s >= limit_s
         return self.deleted.take(is_commit_overdue=is_overdue, had_members=self.had_members)
@@ -243,7 +249,7 @@ class Position(msgspec.Struct, eq=False, gc=False):
         return is_doubtful or self.stalled_s > thresholds.stuck_s / 2
 
     def record_search(self, result: tuple[int, bool] | None, now_s: float) -> None:
-        """Takes the offset that a search has reached and whether a record is there, or None if it has failed."""
+        """Stores the result of a search: the offset reached and whether a record is there, or None if it failed."""
         self.searched_s = now_s
         self.failed_searches = 0 if result else self.failed_searches + 1
         if result:
@@ -282,7 +288,7 @@ class Position(msgspec.Struct, eq=False, gc=False):
 
 
 def summarize(group: str, partitions: Mapping[str, TimeLag]) -> GroupLag:
-    """Offsets in topics that the members no longer read do not count."""
+    """Combines the lags of a group's partitions into its total, ignoring topics that the members no longer read."""
     read = {name: each for name, each in partitions.items() if each.progress is not Progress.NO_MEMBERS} or partitions
     progress = max((each.progress for each in read.values()), key=_RANKS.__getitem__)
     alike = [name for name, each in read.items() if each.progress is progress]

@@ -21,7 +21,7 @@ from protocol.schema import UnsupportedVersionError
 
 TIMEOUT_S: Final = 5.0
 READ_BYTES: Final = (1024, *[128 * 1024] * 32)
-"""The reads of one search. The first batch usually decides, and the next search continues a long one."""
+"""The sizes of one search's successive reads. The first usually decides, and a later search continues a long one."""
 
 
 class RecordSearch:
@@ -30,7 +30,10 @@ class RecordSearch:
         self._connections = connections
 
     async def find(self, image: MetadataImage, partition: TopicPartition, offsets: range) -> tuple[int, bool] | None:
-        """Returns the offset that it has reached, and whether a record is there; None if it could read nothing."""
+        """Looks for the first readable record in `offsets`.
+
+        Returns the offset reached and whether a record is there, or None if nothing could be read.
+        """
         offset = offsets.start
         for size in READ_BYTES:
             try:

@@ -1,4 +1,4 @@
-"""How close unread records are to their deletion."""
+"""Measures how close unread records are to being deleted by retention."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 class RetentionUsage:
-    """Caches the topics' settings, and so serves only one report."""
+    """Measures how much of their retention unread records have used. It caches settings, so use it for one report."""
 
     def __init__(self, replicas: ReplicaManager, layers: ConfigLayers, image: MetadataImage) -> None:
         self._replicas = replicas
@@ -24,7 +24,10 @@ class RetentionUsage:
         self._configs: dict[frozenset[tuple[str, str]], LogConfig] = {}
 
     def measure(self, partition: TopicPartition, offset: int, waited_s: float) -> float:
-        """Returns the larger share of retention.ms and retention.bytes. The latter needs a replica on this broker."""
+        """Returns the fraction of retention.ms or retention.bytes that an unread record has used, whichever is larger.
+
+        retention.bytes is considered only if this broker has a replica.
+        """
         replica = self._replicas.find(*partition)
         config = self._resolve(partition.topic) if replica is None else replica.log.config
         if not config.deletes_old_segments:

@@ -1,4 +1,4 @@
-"""The positions of one group or queue, and the verdict on all its topics."""
+"""The sampled state of one group: its position in each partition, and the worst backlog of its topics."""
 
 from __future__ import annotations
 
@@ -41,13 +41,13 @@ class SampledGroup:
         self.topics: Mapping[TopicKey, Mapping[int, Position]] = {}
         """The positions by topic and partition."""
         self.offsets: TopicOffsets | None = None
-        """Those of the sample that is being taken."""
+        """The group's offsets in the sample that is being taken; None between samples."""
         self.is_unused = False
         self.backlog: Backlog | None = Backlog(group_id, BacklogKind.UNDECIDED)
         self._trackers: dict[Uuid, BacklogTracker] = {}
         self.expiry = ExpiringOffsets(group_id, shard)
         self.lost_records: dict[tuple[str, bool], int] = {}
-        """The offsets that the last sample has found deleted unread, by topic and by whether that is certain."""
+        """How many offsets the last sample found deleted unread, keyed by topic and by whether the loss is certain."""
 
     def list_positions(self) -> dict[Key, Position]:
         return {
@@ -70,7 +70,7 @@ class SampledGroup:
     def sample(
         self, histories: Histories, stored: WatchedGroup, thresholds: Thresholds, now_s: float
     ) -> Iterator[None]:
-        """Moves the positions to `offsets`."""
+        """Updates the group's positions from `self.offsets`, and then clears that field."""
         uncommitted = self.find_uncommitted(stored)
         topics = {}
         for key, offsets in (self.offsets or {}).items():
@@ -111,7 +111,10 @@ class SampledGroup:
         return positions
 
     def sample_members(self, image: MetadataImage, now_s: float) -> Iterator[None]:
-        """Is called after `sample`. The partitions without a known member count as those of one consumer."""
+        """Tracks each member's total backlog. Call it after `sample`.
+
+        Partitions without a known member are treated as belonging to one consumer.
+        """
         limit_s = self.policy.limit_s
         positions = [each for of_topic in self.topics.values() for each in of_topic.values()]
         if any(
@@ -136,7 +139,7 @@ class SampledGroup:
         ]
 
     def judge(self, stored: WatchedGroup, thresholds: Thresholds, clock: Clock) -> WatchedGroup:
-        """Updates `backlog`, and returns the state to store."""
+        """Decides whether the group has a backlog, stores that in `backlog`, and returns the state to persist."""
         now_s = clock.monotonic()
         trackers = {}
         states = {}

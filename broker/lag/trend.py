@@ -13,7 +13,7 @@ import msgspec
 from protocol.extensions.group_lag import Progress
 
 OVERDUE_FACTOR: Final = 1.5
-"""The next peak or low is no longer expected after this multiple of its usual time."""
+"""The next peak or low of the lag is no longer expected after this multiple of its usual interval."""
 
 
 class LagTrend(msgspec.Struct, eq=False, gc=False):
@@ -24,14 +24,14 @@ class LagTrend(msgspec.Struct, eq=False, gc=False):
     low_s: float
     longest_interval_s: float = 0.0
     repeated_interval_s: float = 0.0
-    """The second longest time between two peaks. A single one, as between two imports, predicts no further peak."""
+    """The second longest time between two peaks. The longest is not used, as one long gap predicts no further peak."""
 
     @classmethod
     def begin(cls, lag: int, now_s: float) -> LagTrend:
         return cls(lag, now_s, lag, now_s)
 
     def update(self, lag: int, waited_s: float, now_s: float) -> Progress:
-        """Takes the lag in records, and the wait of the oldest unread one."""
+        """Adds a sample of the lag and of the oldest unread record's wait, and returns the resulting trend."""
         # A group that catches up has a new low within one wait. An old peak must not hide that this has ended.
         has_stopped_shrinking = now_s - self.low_s > OVERDUE_FACTOR * waited_s
         if lag < self.low:

@@ -1,4 +1,4 @@
-"""Keeps the steady and the stalled groups through restarts and changes of the coordinator.
+"""Persists which groups consume steadily and which are stalled, across restarts and coordinator changes.
 
 Each broker has them in a file, and a coordinator copies its part to the others. The state changes only when a group
 becomes steady, stalls, continues or is deleted. It has at most one entry for each partition that a group reads.
@@ -36,14 +36,14 @@ class WatchedGroupStore:
         self._saved: WatchedShards = {}
         self._has_failed = False
         self._copies: dict[int, tuple[int, WatchedShards]] = {}
-        """The epoch of each other broker, and the last copy that it has confirmed."""
+        """For each other broker, its epoch and the last copy of the state that it has confirmed."""
         self.is_loaded = False
 
     def find(self, shard: int) -> Mapping[str, WatchedGroup]:
         return self._shards.get(shard, {})
 
     def update(self, shard: int, changes: Mapping[str, WatchedGroup]) -> None:
-        """A group without topics is removed."""
+        """Stores the new state of some groups in a shard. A group without topics is removed."""
         self._replace(shard, {group: topics for group, topics in {**self.find(shard), **changes}.items() if topics})
 
     def _replace(self, shard: int, groups: dict[str, WatchedGroup]) -> None:
@@ -51,7 +51,10 @@ class WatchedGroupStore:
             self._shards[shard] = groups
 
     def receive(self, shards: WatchedShards, own: Collection[int]) -> None:
-        """A late copy of an `own` shard can still add the groups that became steady while this broker was away."""
+        """Stores the state that another broker has sent.
+
+        For a shard in `own`, it only adds missing groups, such as those that became steady while this broker was down.
+        """
         for shard, groups in shards.items():
             self._replace(shard, groups | self._shards.get(shard, {}) if shard in own else groups)
 
