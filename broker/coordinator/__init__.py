@@ -1,5 +1,7 @@
 """The group, transaction and share coordinators: event-sourced state machines over internal topics.
 
+Start with `runtime/shard.py`.
+
 `runtime/` runs a shard for each partition that this broker leads. A request reads the shard's state and returns
 records, a reply and timers. The records are appended and then replayed into the state. The reply is sent when the high
 watermark covers everything that it depends on. Sessions, timers and parked joins are soft state, which may be lost with

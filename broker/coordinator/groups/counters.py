@@ -7,12 +7,12 @@ from dataclasses import dataclass
 
 @dataclass(slots=True, eq=False, repr=False)
 class GroupCounters:
-    """Counts for all shards that this node has ever had."""
+    """The group coordinator's counters, summed over all shards that this node has ever led."""
 
     completed_rebalances: int = 0
-    """Of classic groups."""
+    """The number of completed rebalances of classic groups."""
     consumer_rebalances: int = 0
-    """Epochs that heartbeats of consumer groups have begun."""
+    """The number of consumer group epoch bumps that heartbeats have caused."""
     share_rebalances: int = 0
     streams_rebalances: int = 0
     offset_commits: int = 0

@@ -37,7 +37,7 @@ class EndOffsets:
         endpoint_of: Callable[[int], Endpoint | None],
         connect: Callable[[Endpoint], Peer],
     ) -> None:
-        """`endpoint_of` gives the endpoint of a broker that is alive."""
+        """Creates a client for offset lookups. `endpoint_of` returns a broker's endpoint, or None if it is down."""
         self._node_id = node_id
         self._replicas = replicas
         self._image = image
@@ -47,7 +47,7 @@ class EndOffsets:
     async def of(
         self, partitions: Iterable[TopicPartition], timestamp: int = LATEST, *, is_read_committed: bool = False
     ) -> dict[TopicPartition, int]:
-        """A partition is missing from the result if its leader does not answer."""
+        """Returns the end or start offset of each partition. Partitions whose leader does not respond are left out."""
         by_leader = group_by(partitions, self._leader_of)
         found = self._here(by_leader.pop(self._node_id, ()), timestamp, is_read_committed)
         requests = (self._ask(leader, each, timestamp, is_read_committed) for leader, each in by_leader.items())
@@ -56,7 +56,7 @@ class EndOffsets:
         return found
 
     def find_local_logs(self, name: str, numbers: Iterable[int]) -> dict[int, Log]:
-        """Returns the logs of those partitions of a topic for which `of` would ask no other broker."""
+        """Returns the logs of the given partitions of a topic, as far as this broker leads them."""
         topic, replicas = self._image().topics.by_name.get(name), self._replicas.by_name
         partitions = {} if topic is None else topic.partitions
         return {
@@ -68,7 +68,7 @@ class EndOffsets:
         }
 
     def find_empty(self, partitions: Iterable[TopicPartition]) -> asyncio.Future[dict[TopicPartition, int]]:
-        """Returns the start offsets of those that are known to have no records."""
+        """Returns a future with the start offset of each given partition that is known to be empty."""
         task = asyncio.create_task(self._find_empty(partitions))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)

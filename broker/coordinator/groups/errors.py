@@ -1,4 +1,4 @@
-"""The errors that clients of the group coordinator get for failures of its log.
+"""Maps failures of the group coordinator's log to the error codes that clients expect.
 
 The response to an offset request that failed as a whole has the same error for every partition. Counterpart:
 handleOffsetFetchException of GroupCoordinatorService.
@@ -75,7 +75,7 @@ def txn_commit_error(request: TxnOffsetCommitRequest, error: ErrorCode) -> TxnOf
 def fetch_group_error(
     request: OffsetFetchRequest.OffsetFetchRequestGroup, error: ErrorCode, api_version: int
 ) -> OffsetFetchResponse.OffsetFetchResponseGroup:
-    """Makes the response for a group. Up to version 1 there is no place for an error but in the partitions."""
+    """Builds one group's OffsetFetch error response. Before version 2, the error goes into each partition."""
     response = OffsetFetchResponse.OffsetFetchResponseGroup(group_id=request.group_id)
     if api_version >= GROUP_ERROR_VERSION:
         response.error_code = error

@@ -76,7 +76,7 @@ class OffsetExpiry:
         ).run_slice(now_ms)
 
     def _expired_offsets(self, now_ms: int) -> Iterator[OffsetKey | None]:
-        """Looks at all offsets. The store may change in between."""
+        """Scans all offsets, yielding the key of each expired one and None for the others. The store may change."""
         by_group = self._store.committed.by_group
         for group_id in list(by_group):
             topics = by_group.get(group_id, {})
@@ -110,7 +110,7 @@ class OffsetExpiry:
         return since_ms + self._settings.offsets_retention_ms
 
     def find_expiry_ms(self, place: OffsetKey) -> int | None:
-        """Returns the time from which an offset may expire; None if there is none, or members may want it."""
+        """Returns when an offset is due to expire; None if there is no such offset or members may still need it."""
         offset = self._store.committed.get(*place)
         group = self._groups.get(place.group_id)
         return None if offset is None or _is_wanted(group, place.topic) else self._find_due_ms(group, offset)
@@ -150,14 +150,16 @@ class DeletedTopics:
         self._count = 0
 
     def remove(self, topics: Mapping[str, Container[Uuid]], end_offset: int) -> None:
-        """Removes the offsets that have one of these names, one of its ids, and a record before `end_offset`. The zero
-        id stands for offsets without one."""
+        """Starts removing the offsets of deleted topics, if their records precede `end_offset`.
+
+        `topics` maps each name to its deleted topic ids. The zero id matches offsets that were stored without one.
+        """
         self._count += 1
         _Removal(self._topic_partition, self._store, self._timers, self._count, topics, end_offset)
 
 
 class _Removal:
-    """One deletion of topics. It ends when no group has offsets in them."""
+    """A background removal of the offsets of some deleted topics. It ends when no group has offsets in them."""
 
     def __init__(
         self,
@@ -177,7 +179,7 @@ class _Removal:
         self._unseen = store.group_ids()
         """The groups that were not looked at yet."""
         self._again: deque[str] = deque()
-        """The groups that had offsets in the topics when they were looked at."""
+        """The groups to check again, because they had offsets in the deleted topics at their last check."""
         self._start(0)
 
     def _start(self, delay_ms: int) -> None:
@@ -194,7 +196,7 @@ class _Removal:
         self._timers.schedule(self._key, delay_ms, sweep.run_slice)
 
     def _offsets_to_remove(self, found: list[str]) -> Iterator[OffsetKey | None]:
-        """Yields where offsets are to be removed. The groups that have some go to `found`."""
+        """Yields the key of each offset to remove, and None for the others. Appends the affected groups to `found`."""
         for group_id in chain(_drain(self._again), self._unseen):
             yield None
             for place in self._store.keys_in(group_id, self._ids):
@@ -206,7 +208,7 @@ class _Removal:
                 yield place
 
     def _are_gone(self, place: OffsetKey) -> set[bool]:
-        """Says of all offsets at a place, committed and pending, whether they are of a deleted topic."""
+        """Returns whether each committed or pending offset with this key belongs to a deleted topic, as a set."""
         return {
             offset.record_offset < self._end_offset and offset.topic_id in self._ids[place.topic]
             for offset in self._store.all_of(*place)

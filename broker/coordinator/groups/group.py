@@ -29,13 +29,13 @@ class ClientInfo(msgspec.Struct, frozen=True, gc=False):
 
     client_id: str
     client_host: str
-    """The address as Java shows it, with a slash in front."""
+    """The client's IP address with a leading slash, as Java prints it."""
     api_version: int
     """The version of the API that the request is in."""
 
 
 class GroupType(Enum):
-    """The kinds under the names that ListGroups has for them."""
+    """The types of groups, with the names that ListGroups uses."""
 
     CLASSIC = "classic"
     CONSUMER = "consumer"
@@ -44,7 +44,7 @@ class GroupType(Enum):
 
 
 class MemberIdentity(msgspec.Struct, frozen=True, gc=False):
-    """The member that a request names as its sender. One from a client that is no member has "", None and -1."""
+    """The member that a request names as its sender. For a client that is not a member, it is "", None and -1."""
 
     member_id: str
     group_instance_id: str | None
@@ -53,7 +53,7 @@ class MemberIdentity(msgspec.Struct, frozen=True, gc=False):
 
 
 class Group(Protocol):
-    """One group. The checks raise the ApiError for the client."""
+    """The interface of a group of any type. Its `check_*` methods raise the ApiError to send to the client."""
 
     @property
     def group_id(self) -> str: ...
@@ -72,15 +72,15 @@ class Group(Protocol):
 
     @property
     def may_expire(self) -> bool:
-        """Whether the group may have unused offsets."""
+        """Whether the group's state allows its unused offsets to expire."""
         ...
 
     def retained_since_ms(self, commit_timestamp_ms: int) -> int:
-        """The time at which the retention time of an offset has begun."""
+        """Returns the time from which the retention of an offset with this commit time counts."""
         ...
 
     def is_subscribed_to(self, topic: str) -> bool:
-        """Whether members may use the topic. Its offsets neither expire nor can be deleted then."""
+        """Whether members may be reading the topic, in which case its offsets can neither expire nor be deleted."""
         ...
 
     def check_classic_join(self) -> None:
@@ -104,7 +104,7 @@ class Group(Protocol):
         ...
 
     def deletion(self) -> list[CoordinatorRecord]:
-        """Tombstones for all records of the group but its offsets. ApiError if it must not be deleted now."""
+        """Returns tombstones for all the group's records except offsets. Raises ApiError if it cannot be deleted."""
         ...
 
 
@@ -116,7 +116,7 @@ class GroupManager(Protocol):
 
     @property
     def record_types(self) -> frozenset[int]:
-        """The records of this kind in `__consumer_offsets`."""
+        """The record types in `__consumer_offsets` that belong to this type of group."""
         ...
 
     @property
@@ -127,7 +127,7 @@ class GroupManager(Protocol):
     def replay(self, key: Any, value: Message | None, timestamp_ms: int) -> None: ...
 
     def forget(self, group_id: str) -> None:
-        """The log says that another kind has a group of this id now."""
+        """Drops a group, because the log shows that a group of another type now has its id."""
         ...
 
     def finish_loading(self, now_ms: int) -> Iterator[None]:
@@ -189,7 +189,7 @@ class Groups:
         return None
 
     def ids(self) -> Iterator[str]:
-        """Yields the ids of all groups. Groups may come and go in between."""
+        """Yields the ids of all groups. Groups may be added or removed during the iteration."""
         for kind in self.kinds:
             yield from list(kind.groups)
 
@@ -198,7 +198,7 @@ class Groups:
             yield from kind.groups.values()
 
     def replay(self, group_id: str, key: Any, value: Message | None, timestamp_ms: int) -> None:
-        """Replays a record of a group, which is any record but an offset."""
+        """Replays a group's record other than an offset, by passing it to the manager for its group type."""
         its_kind = self._kind_of_record[key.SPEC.key]
         its_kind.replay(key, value, timestamp_ms)
         if value is not None:

@@ -61,7 +61,7 @@ NO_PRODUCER_ID: Final = -1
 OFFSET_RECORD_TYPES: Final = record_types_of(LegacyOffsetCommitKey, OffsetCommitKey)
 DESCRIBE_NOT_FOUND_VERSION: Final = 6
 DEAD: Final = "Dead"
-"""The state that DescribeGroups gives to a group that is not there."""
+"""The state that DescribeGroups reports for a group that does not exist."""
 
 _INT16: Final = struct.Struct(">h")
 
@@ -147,7 +147,7 @@ class GroupShard:
     # ---- replay
 
     def decode(self, key: Buffer, value: Buffer | None) -> CoordinatorRecord:
-        """Decodes a record of the log. Where its kind of group needs no value, the key stands in place of one."""
+        """Decodes a record of the log. If its value is not needed for replay, the key is returned in its place."""
         if len(key) < _INT16.size:
             raise DecodeError(f"{self.topic_partition} holds a record with a key of {len(key)} bytes")
         if _INT16.unpack_from(key)[0] in self._decoded_record_types:
@@ -192,7 +192,7 @@ class GroupShard:
             self.store.replay_pending(producer_id, group_id, key.topic, key.partition, committed)
 
     def replay_commit(self, offset: int, request: OffsetCommitRequest, now_ms: int) -> None:
-        """Replays all records of a commit, from `offset` on. They have no expiry and belong to no transaction."""
+        """Applies an OffsetCommit whose records begin at `offset`. They must have no expiry and no transaction."""
         self._ensure_group(request.group_id)
         committed = self.store.committed
         for topic in request.topics:
@@ -215,7 +215,7 @@ class GroupShard:
         self._end_offset = offset
 
     def _ensure_group(self, group_id: str) -> None:
-        """Learns that a group has an offset, and so exists. Without any other record, it is a classic group."""
+        """Makes sure that a group with an offset exists. If it has no other record, it becomes a classic group."""
         if group_id in self.classic.groups or self.groups.get(group_id) is None:
             self.classic.replay_simple(group_id)
 
@@ -223,7 +223,7 @@ class GroupShard:
         return self.store.replay_end_transaction(producer_id, is_commit)
 
     def hard_state(self) -> dict[str, object]:
-        """Returns everything that the log says, in a form that can be compared."""
+        """Returns all state that comes from the log, in a form that can be compared."""
         return {
             "groups": [kind.hard_state() for kind in self.groups.kinds],
             "offsets": self.store.committed.by_group,
@@ -246,10 +246,11 @@ class GroupShard:
         self._lost_offsets.on_losses(partitions, self._end_offset)
 
     def _remove_orphans(self) -> Iterator[None]:
-        """Removes offsets of topics that were deleted while no node had this shard, or before its node got to them.
+        """Removes the offsets of deleted topics that no earlier coordinator of this shard has cleaned up.
 
         The metadata is at least as new as this node's election, so it has every topic that an earlier coordinator
-        accepted an offset for, unless that topic was deleted."""
+        accepted an offset for, unless that topic was deleted.
+        """
         topics: set[tuple[str, Uuid]] = set()
         for offsets in (self.store.committed, *self.store.pending.values()):
             for of_group in offsets.by_group.values():
@@ -273,7 +274,7 @@ class GroupShard:
         self.classic.growth.on_topics_changed()
 
     def on_topics_deleted(self, topics: Mapping[str, Sequence[Uuid]]) -> None:
-        """Removes the offsets of topics that exist no more. Each name comes with the ids that it had."""
+        """Removes the offsets of deleted topics. `topics` maps each name to the ids that it had."""
         self._stale_commits.on_topics_deleted(topics)
         self._deleted_topics.remove({name: {*ids, ZERO_UUID} for name, ids in topics.items()}, self._end_offset)
         self.share.drop_deleted_topics()
@@ -300,7 +301,7 @@ class GroupShard:
         return self._expiry.find_expiry_ms(place)
 
     def with_members(self) -> list[ClassicGroup | ConsumerGroup | ShareGroup | StreamsGroup]:
-        """Returns the groups of all kinds, for the pages about a node."""
+        """Returns the shard's groups of all types, for the node's diagnostic pages."""
         return [
             *self.classic.groups.values(),
             *self.consumer.groups.values(),
@@ -311,8 +312,7 @@ class GroupShard:
     def list_groups(
         self, ids: Iterable[str], states: Sequence[str], types: Sequence[str]
     ) -> CoordinatorResult[list[ListGroupsResponse.ListedGroup]]:
-        """Lists those of the groups that pass both filters. Filters are case-insensitive; an empty one lets all
-        pass."""
+        """Lists the given groups that match both filters. Filters ignore case, and an empty filter matches all."""
         wanted_states = {state.lower().strip().replace("not_ready", "notready") for state in states}
         wanted_types = {each.lower() for each in types}
 

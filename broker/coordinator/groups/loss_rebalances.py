@@ -1,4 +1,4 @@
-"""Rebalances the classic groups that need it to read their corrected offsets after a log has lost records.
+"""Rebalances classic groups after a log has lost records, if they need that to read their corrected offsets.
 
 A running consumer keeps its position in memory, so moving its committed offset back (lost_offsets.py) does not reach
 it. It reads that offset only when a rebalance begins a new *generation* of its group.
@@ -47,7 +47,7 @@ CHECK_INTERVAL_MS: Final = 1000
 
 @dataclass(slots=True)
 class _OldGeneration:
-    """A group's last generation that began before the losses from `since_ms` on."""
+    """The last generation of a group that began before the log losses at or after `since_ms`."""
 
     group: ClassicGroup
     id: int
@@ -57,7 +57,7 @@ class _OldGeneration:
 
 
 class LossRebalances:
-    """Tracks the groups of one shard whose generation has to end because of a loss, and starts their rebalances."""
+    """Tracks which groups of a shard must rebalance because a log lost records, and starts those rebalances."""
 
     def __init__(
         self,
@@ -84,7 +84,7 @@ class LossRebalances:
         return old if old is not None and old.group is self._classic.groups.get(group_id) else None
 
     def is_ending(self, group_id: str, generation: int | None, loss: Loss) -> bool:
-        """Whether this generation, by default the current one, has to read its offsets again because of the loss."""
+        """Whether a group's generation (None for the current one) must reread its offsets because of the loss."""
         old = self._find(group_id)
         if old is None or loss.time_ms < old.since_ms:
             return False

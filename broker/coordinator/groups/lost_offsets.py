@@ -41,15 +41,18 @@ SWEEP_KEY: Final = ("move-offsets-back",)
 EXPIRY_KEY: Final = ("forget-losses",)
 RETRY_MS: Final = 1000
 OLD_POSITIONS_MAX: Final = 10_000
-"""Beyond this the oldest is forgotten. Its next commit may then move back too, which skips no record."""
+"""The most pre-loss positions to remember.
+
+Beyond it, the oldest is forgotten. Its next commit may then be moved back too, which skips no record.
+"""
 POLL_INTERVAL_MS: Final = 300_000
-"""A consumer outside a group commits within this time, by default. A later commit without a member is a tool's."""
+"""How long after a loss a commit from a non-member may come from a consumer. Later ones are taken for a tool's."""
 NO_EPOCH: Final = -1
 LATEST: Final = -1
 
 
 class LostOffsets:
-    """Corrects the stored offsets and the incoming commits of one shard."""
+    """Moves one shard's stored offsets and incoming commits back after a log has lost records."""
 
     def __init__(
         self,
@@ -61,15 +64,16 @@ class LostOffsets:
     ) -> None:
         self.losses = losses
         self.corrects_reads = False
-        """Whether a loss is recent, or its corrections are not all stored."""
+        """Whether fetched offsets must be corrected, because a loss is recent or not all corrections are stored."""
         self._store = store
         self._classic = classic
         self._rebalances = rebalances
         self._timers = timers
         self._known_from: dict[TopicPartition, tuple[int, int]] = {}
-        """The time of the last loss, and the end of this shard's log when it learned of it."""
+        """For each partition, the time of its last loss, and this shard's log end offset when it learned of that
+        loss."""
         self._old_positions: OrderedDict[OffsetKey, int] = OrderedDict()
-        """The first offset beyond a loss that was committed with leader epoch 0."""
+        """For each offset key, the first offset beyond a loss that was committed with leader epoch 0."""
         self._is_sweeping = False
         self._is_sweep_due = False
 
@@ -221,7 +225,7 @@ class LostOffsets:
             self.losses.report(Adjustment.OFFSET, _describe(key, offset, loss.end_offset))
 
     def _predates(self, group_id: str, generation: int, loss: Loss) -> bool:
-        """Whether this is the group's current generation, and began before the loss."""
+        """Whether `generation` is the group's current generation, and began before the loss."""
         group = self._classic.groups.get(group_id)
         if group is None or generation != group.generation_id:
             return False

@@ -36,7 +36,7 @@ T = TypeVar("T")
 
 LOG_PERIOD_S: Final = 60.0
 TOPOLOGY_UPDATE_MESSAGE: Final = "Topology updates are not supported yet."
-"""Apache Kafka's message, which has no error code of its own."""
+"""Apache Kafka's message for a changed streams topology, an error that has no code of its own."""
 
 _CONFLICTS: Final = frozenset(
     {
@@ -47,7 +47,7 @@ _CONFLICTS: Final = frozenset(
         MemberCause.GROUP_FULL,
     }
 )
-"""The causes that can end when other members time out."""
+"""The causes of rejection that can go away when other members time out."""
 _CAUSES_WITH_MESSAGE: Final = {
     ErrorCode.INVALID_REGULAR_EXPRESSION: MemberCause.INVALID_PATTERN,
     ErrorCode.STREAMS_INVALID_TOPOLOGY: MemberCause.INVALID_TOPOLOGY,
@@ -73,11 +73,11 @@ class Applicant(NamedTuple):
     client: ClientInfo | None
     group_id: str
     type: str = ""
-    """The protocol of a consumer, share or streams member, or the protocol type of a classic one."""
+    """The group type that the sender asks for (consumer, share or streams), or a classic member's protocol type."""
     instance_id: str | None = None
     assignors: str = ""
     is_new: bool = False
-    """Whether it asks to become a member."""
+    """Whether the sender is asking to join, rather than already being a member."""
     is_classic: bool = False
 
 
@@ -92,7 +92,7 @@ class MemberRefusals:
         self._throttle = LogThrottle(LOG_PERIOD_S)
 
     def on_classic_join(self, client: ClientInfo, request: JoinGroupRequest, error: int) -> None:
-        """Learns the result of a JoinGroup."""
+        """Records the result of a JoinGroup: either a rejection, or that a new member was admitted."""
         if not error and request.member_id:
             return
         applicant = Applicant(
@@ -110,15 +110,16 @@ class MemberRefusals:
             self.on_error(applicant, ApiError(ErrorCode(error)))
 
     def note_fencing(self, request: _MemberRequest, error: ErrorCode) -> ErrorCode:
-        """Learns the error of a member's heartbeat, sync or commit, and returns it. Any of them may be the first to
-        tell a static member that another has replaced it."""
+        """Records the error of a heartbeat, sync or commit if it is FENCED_INSTANCE_ID, and returns it unchanged.
+
+        Any of these requests may be the first to tell a static member that another has replaced it.
+        """
         if error == ErrorCode.FENCED_INSTANCE_ID:
             self.on_error(Applicant(None, request.group_id, instance_id=request.group_instance_id), ApiError(error))
         return error
 
     def watch_heartbeat(self, applicant: Applicant, heartbeat: Operation[GroupShard, T]) -> Operation[GroupShard, T]:
-        """Returns an operation that handles the heartbeat of a consumer, share or streams member, and learns its
-        result."""
+        """Wraps the heartbeat operation of a consumer, share or streams member, to record whether it is rejected."""
 
         def watched(shard: GroupShard, now_ms: int) -> CoordinatorResult[T]:
             try:
@@ -133,12 +134,12 @@ class MemberRefusals:
         return watched
 
     def on_admitted(self, applicant: Applicant) -> None:
-        """Forgets the conflicts that this new member shows to be over."""
+        """Forgets earlier conflicts of members with the same settings, now that one has been admitted."""
         for cause in _CONFLICTS:
             self._table.forget(_build_key(applicant, cause))
 
     def on_error(self, applicant: Applicant, error: ApiError) -> None:
-        """Records the error that a member gets, if a setting has to change."""
+        """Records and logs a member's rejection, if its cause is a setting that has to change."""
         group = self._find_group(applicant.group_id)
         if (found := self._find_cause(applicant, error, group)) is None:
             return
@@ -222,7 +223,7 @@ def _build_key(applicant: Applicant, cause: MemberCause) -> RefusalKey:
 
 
 def _name_type(group: Group) -> str:
-    """Returns the counterpart of `Applicant.type`. A group that has only offsets belongs to consumers."""
+    """Returns a group's type, for comparison with `Applicant.type`. A group with only offsets counts as consumer."""
     return (group.protocol_type or CONSUMER_PROTOCOL_TYPE) if isinstance(group, ClassicGroup) else group.kind.value
 
 

@@ -74,7 +74,7 @@ class NewPartitionCommits:
         """The partitions in which each group may still lack its commit."""
 
     def is_due(self, group_id: str) -> bool:
-        """Whether commits of the group have yet to be written. A rebalance for the new partitions should wait."""
+        """Whether the group's initial offsets for new partitions are still unwritten, so a rebalance should wait."""
         self._growth.refresh()
         return next(self._find_writable(group_id), None) is not None
 
@@ -87,9 +87,10 @@ class NewPartitionCommits:
                 self._add(group_id, added)
 
     def finish_loading(self) -> Iterator[None]:
-        """Finds the commits that an earlier coordinator may have missed.
+        """Finds the initial offsets for new partitions that an earlier coordinator may have failed to commit.
 
-        A group that has been assigned a new partition may have started after the topic grew, and is left alone."""
+        A group that has been assigned a new partition may have started after the topic grew, and is left alone.
+        """
         by_topic = _index_by_topic(self._growth.list_recent())
         for group_id in list(self._store.committed.by_group) if by_topic else ():
             for added in self._select_covered(group_id, by_topic):
@@ -148,7 +149,8 @@ class NewPartitionCommits:
     # ---- writing
 
     def _list_due(self, group_id: str) -> list[AddedPartitions]:
-        """Returns the group's due partitions, unless their topic or the group's offsets were deleted meanwhile."""
+        """Returns the new partitions in which a group may need an initial offset, skipping deleted topics and
+        offsets."""
         return [
             added
             for added in self._due.get(group_id, ())
@@ -157,7 +159,7 @@ class NewPartitionCommits:
         ]
 
     def _find_missing(self, group_id: str) -> Iterator[tuple[OffsetKey, Uuid]]:
-        """Yields the group's due partitions that have no stored commit, with their topic ids."""
+        """Yields the new partitions in which a group still has no stored offset, with their topic ids."""
         for added in self._list_due(group_id):
             for index in added.indexes:
                 key = OffsetKey(group_id, added.topic, index)
@@ -177,7 +179,7 @@ class NewPartitionCommits:
         return build_offset_record(key, offset, self._losses.choose_commit_time(now_ms))
 
     def _write(self, now_ms: int) -> CoordinatorResult[None]:
-        """Writes some of the due commits, and forgets the groups that have all of theirs."""
+        """Commits the next batch of initial offsets for new partitions, and forgets the groups that are done."""
         records: list[CoordinatorRecord] = []
         for group_id in list(self._due):
             if len(records) >= OFFSETS_PER_WRITE_MAX:

@@ -21,8 +21,10 @@ NO_EXPIRY = -1
 
 
 class OffsetAndMetadata(msgspec.Struct, frozen=True, gc=False):
-    """An offset of a group. `record_offset` is the place of its record in the log. The leader epoch and the expiry are
-    -1 if there is none."""
+    """A committed offset of a group.
+
+    `record_offset` is the position of its record in the log. The leader epoch and expiry are -1 if absent.
+    """
 
     committed_offset: int
     leader_epoch: int = -1
@@ -56,7 +58,10 @@ class Offsets:
         return None if partitions is None else partitions.get(partition)
 
     def of_topic(self, group_id: str, topic: str) -> dict[int, OffsetAndMetadata]:
-        """Returns a group's offsets in a topic. The caller must add one, and keep `count` up to date."""
+        """Returns the mutable dict of a group's offsets in a topic, creating it if needed.
+
+        The caller must leave at least one offset in it, and keep `count` up to date.
+        """
         try:
             return self.by_group[group_id][topic]
         except KeyError:
@@ -92,7 +97,7 @@ class OffsetStore:
     def __init__(self) -> None:
         self.committed = Offsets()
         self.pending: dict[int, Offsets] = {}
-        """The pending offsets by producer id."""
+        """The offsets of open transactions, by producer id."""
         self.open_producers: dict[str, dict[tuple[str, int], set[int]]] = {}
         """Maps group -> (topic, partition) -> the producers that have a pending offset there."""
 
@@ -111,7 +116,7 @@ class OffsetStore:
                 yield group_id
 
     def keys_in(self, group_id: str, topics: Container[str]) -> Iterator[OffsetKey]:
-        """Yields where the group has offsets, committed or pending, in some topics."""
+        """Yields the keys of a group's committed and pending offsets in the given topics."""
         committed = self.committed.by_group.get(group_id, {})
         for topic in [topic for topic in committed if topic in topics]:
             for partition in list(committed.get(topic, ())):
@@ -121,7 +126,7 @@ class OffsetStore:
                 yield OffsetKey(group_id, topic, partition)
 
     def all_of(self, group_id: str, topic: str, partition: int) -> Iterator[OffsetAndMetadata]:
-        """Yields the committed offset and all pending ones."""
+        """Yields a group's committed offset in a partition, and all that are pending in transactions."""
         producers = self.open_producers.get(group_id, {}).get((topic, partition), ())
         for offsets in (self.committed, *(self.pending[producer_id] for producer_id in producers)):
             offset = offsets.get(group_id, topic, partition)
@@ -168,6 +173,8 @@ class OffsetStore:
 
 
 def is_valid_for(stored: Uuid, topic_id: Uuid | None) -> bool:
-    """Whether an offset that is stored with an id applies to a topic, or to None if no topic has the name. Older
-    releases stored no id."""
+    """Whether an offset stored with topic id `stored` belongs to the current topic (None if there is none).
+
+    Older releases stored no id, and their offsets always match.
+    """
     return stored in (topic_id, ZERO_UUID)

@@ -43,7 +43,7 @@ def default_timings(group_id: str) -> Timings:
 
 
 def _none() -> None:
-    """Says that no other release has to read the records."""
+    """Returns None, the default of `compatible_release`: no older release has to read the records."""
 
 
 class GroupSettings(msgspec.Struct, frozen=True, kw_only=True):
@@ -53,7 +53,7 @@ class GroupSettings(msgspec.Struct, frozen=True, kw_only=True):
     group_size_max: int = 2**31 - 1
     consumer_group_size_max: int = 2**31 - 1
     consumer_assignors: tuple[str, ...] = SERVED_ASSIGNORS
-    """The first is for groups whose members ask for none."""
+    """The names of the server-side assignors. The first is the default for groups whose members name none."""
     may_upgrade: bool = True
     """Whether classic groups become consumer groups when a member of the new protocol joins."""
     may_downgrade: bool = True
@@ -85,7 +85,7 @@ class GroupSettings(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def group_value_version(self) -> int:
-        """The version in which groups are recorded."""
+        """The version of GroupMetadataValue in which classic groups are stored."""
         return _OLD_GROUP_VALUES.get(self.compatible_release() or "", _NEWEST_GROUP_VALUE)
 
     @classmethod

@@ -55,7 +55,7 @@ if TYPE_CHECKING:
 
 TOPICS_PER_GROUP_MAX: Final = 1000
 DEFAULT_START_MS: Final = 60_000
-"""For how long after a deletion a missing offset reads as 0. Monitoring takes it for a committed one."""
+"""How long after a topic's deletion a missing offset is returned as 0. Limited, as monitoring takes it for a commit."""
 
 FetchedTopic = OffsetFetchResponse.OffsetFetchResponseTopics
 CommittedTopic = OffsetCommitRequest.OffsetCommitRequestTopic
@@ -64,15 +64,15 @@ CommittedPartition = OffsetCommitRequest.OffsetCommitRequestPartition
 
 @dataclass(slots=True)
 class _Deletions:
-    """The deleted topics of one group. A new group of the same id has none."""
+    """The topics that were deleted while one group was reading them. A new group with the same id starts afresh."""
 
     group: ClassicGroup | ConsumerGroup
     last_epochs: dict[str, int] = field(default_factory=dict)
-    """The last epoch in which members may have read each of them."""
+    """For each deleted topic, the last generation or group epoch in which members may have read it."""
     recent: dict[str, int | None] = field(default_factory=dict)
-    """Those deleted within DEFAULT_START_MS, with the first epoch that read the new topic's offsets."""
+    """The topics deleted within DEFAULT_START_MS, each with the first epoch that fetched the new topic's offsets."""
     has_commits: bool = False
-    """Whether the group had offsets at the deletion, or committed some before the creation."""
+    """Whether the group had offsets when the topic was deleted, or committed some before it was recreated."""
     has_new_partitions: bool = False
     """Whether a new topic has more partitions than are assigned. Members would find them only minutes later."""
 
@@ -94,7 +94,7 @@ class StaleCommits:
         self.by_group: dict[str, _Deletions] = {}
 
     def finish_loading(self) -> Iterator[None]:
-        """Finds the deletions that an earlier coordinator saw: topics that are assigned, and do not exist."""
+        """Finds topics that were deleted under an earlier coordinator: they are still assigned, but do not exist."""
         for group in list(self._classic.groups.values()):
             if missing := [name for name in group.subscribed_topics or () if self._topics.id_of(name) is None]:
                 self._note(group, group.generation_id, _count_assigned(group), missing)
@@ -137,7 +137,7 @@ class StaleCommits:
         return known if known is not None and known.group is group else None
 
     def _find_stale_topics(self, group: Group | None, epoch: int) -> set[str]:
-        """Returns the topics whose positions a member in this epoch may have from before their deletion."""
+        """Returns the deleted topics for which a member in this epoch may still hold a position from the old topic."""
         known = self._find_deletions(group)
         return {name for name, last in known.last_epochs.items() if 0 <= epoch <= last} if known else set()
 
@@ -168,8 +168,11 @@ class StaleCommits:
         return not self._keeps_positions(group, stale)
 
     def _keeps_positions(self, group: Group | None, stale: set[str]) -> bool:
-        """Whether the members find the new topics' starts by themselves, while a rebalance would return their other
-        topics to `auto.offset.reset`."""
+        """Whether to skip the rebalance after topics were recreated.
+
+        That is so if the members find the new topics' starts by themselves, while a rebalance would reset their other
+        topics to `auto.offset.reset`.
+        """
         if not stale or not isinstance(group, ClassicGroup):
             return False
         known = self.by_group[group.group_id]

@@ -19,7 +19,7 @@ class GroupTimings:
         self._layers = layers
         self._image = image
         self._defaults: dict[object, tuple[ConfigLayers, Any]] = {}
-        """For each kind, the settings of groups without a configuration of their own, which are most."""
+        """The cached default settings for each group type, since most groups have no configuration of their own."""
 
     def of_consumer_group(self, group_id: str) -> Timings:
         return self._of(group_id, _timings)

@@ -16,7 +16,7 @@ from broker.metadata.image import TopicsImage
 from protocol.ids import Uuid
 
 RECENT_S: Final = 900.0
-"""How long an addition is remembered for the shards that this broker takes over later."""
+"""How long added partitions are remembered, for shards that this broker takes over later."""
 RECENT_MAX: Final = 10_000
 
 

@@ -20,18 +20,21 @@ from protocol.coordinator.serde import CoordinatorRecord
 from protocol.ids import TopicPartition, Uuid
 
 COMMIT_WAIT_MAX_MS: Final = 30_000
-"""Members reconnect within their session timeout, but what they read during the wait, they read again afterwards."""
+"""The longest that a rebalance waits for a group's commits.
+
+Members may need their whole session timeout to reconnect, but whatever they read meanwhile is read again.
+"""
 OFFSETS_PER_CHECK_MAX: Final = 1000
-"""They are written as one batch."""
+"""The most start offsets that one check commits, since they are written as a single batch."""
 COOPERATIVE_ASSIGNOR: Final = "cooperative-sticky"
-"""Its members keep their positions through a rebalance."""
+"""The name of the assignor whose members keep their positions through a rebalance."""
 
 FindEmpty: TypeAlias = Callable[[Iterable[TopicPartition]], asyncio.Future[dict[TopicPartition, int]]]
-"""Returns the start offsets of those partitions that have no records."""
+"""A function that returns a future with the start offset of each given partition that is empty."""
 
 
 class EmptyLookup(NamedTuple):
-    """The partitions that lacked an offset, with their topic ids, and the starts of the empty ones among them."""
+    """A lookup of which partitions without a committed offset are empty: their topic ids, and its future result."""
 
     topic_ids: dict[TopicPartition, Uuid]
     starts: asyncio.Future[dict[TopicPartition, int]]

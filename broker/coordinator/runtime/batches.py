@@ -34,8 +34,10 @@ def batches_of(
     size_max: int | None,
     transaction: TransactionContext | None = None,
 ) -> Iterable[Batch]:
-    """Returns the records in batches, each with its part of `records`. No batch is larger than `size_max` before
-    compression, unless it has a single record that is. Iterating may raise EncodeError."""
+    """Encodes coordinator records, and returns (records, encoded batch) pairs. Iterating may raise EncodeError.
+
+    No batch exceeds `size_max` before compression, unless a single record does.
+    """
     # The fast path, for one batch. The first record of each type takes the general path, which builds its table.
     payload = native.encode_records(TABLES, records, OffsetCommitValue) if native is not None else None
     if payload and (size_max is None or HEADER_BYTES + len(payload) + len(records) * RECORD_OVERHEAD_BYTES <= size_max):
@@ -46,7 +48,7 @@ def batches_of(
 def batch_of(
     payload: bytes, count: int, now_ms: int, compression: int, transaction: TransactionContext | None
 ) -> bytes:
-    """Returns the batch of `count` encoded records."""
+    """Wraps `count` already encoded records in a record batch."""
     if compression:
         payload = compress(compression, payload, None)
     if transaction is None:
@@ -65,7 +67,7 @@ def build_batches(
     size_max: int | None,
     transaction: TransactionContext | None,
 ) -> Iterator[Batch]:
-    """The general path of `batches_of`."""
+    """Encodes coordinator records into batches in Python, when the fast path of `batches_of` does not apply."""
 
     def new_builder() -> RecordsBuilder:
         return RecordsBuilder(

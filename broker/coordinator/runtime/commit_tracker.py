@@ -94,12 +94,12 @@ class CommitTracker:
         self._shared = context
         self._loaded_end_offset = 0
         self._last_offsets: dict[str, int] = {}
-        """The last record of each entity that has one at or above the high watermark."""
+        """The offset of the last record of each group or transactional id that has uncommitted records."""
         self._replies = DeferredReplyQueue()
         self._expiry: Alarm | None = None
 
     def begin(self, end_offset: int, high_watermark: int) -> None:
-        """Begins with a shard that was loaded from a log that ends at `end_offset`."""
+        """Starts tracking a shard that was just loaded from a log ending at `end_offset`."""
         self.next_offset = self._loaded_end_offset = end_offset
         self.high_watermark = high_watermark
 

@@ -65,8 +65,7 @@ class CoordinatorRuntime(Generic[S]):
         return self._shared.counters
 
     def elect(self, partition: int, leader_epoch: int) -> None:
-        """Learns that this node leads the partition in `leader_epoch`. The shard loads, or continues if this node led
-        before."""
+        """Starts loading a partition's shard, as this node now leads it. If it already did, only the epoch changes."""
         context = self._contexts.get(partition)
         if context is None:
             topic_partition = TopicPartition(self._topic, partition)
@@ -75,8 +74,10 @@ class CoordinatorRuntime(Generic[S]):
             context.renew(leader_epoch)
 
     def resign(self, partition: int, leader_epoch: int | None) -> None:
-        """Learns that this node does not lead the partition any more, as of `leader_epoch`. The epoch is None if the
-        partition is deleted or its directory has failed. Parked requests have failed when this returns."""
+        """Unloads a partition's shard because this node stopped leading it, and fails its pending requests at once.
+
+        `leader_epoch` is None if the partition was deleted or its directory has failed.
+        """
         context = self._contexts.get(partition)
         if context is None or (leader_epoch is not None and leader_epoch <= context.leader_epoch):
             return
@@ -185,7 +186,7 @@ class Coordinator(Generic[S]):
         return self._partitions is not None
 
     def partition_for(self, entity: str) -> int:
-        """Returns the partition of a group or transactional id."""
+        """Returns the partition of the internal topic that a group id or transactional id hashes to."""
         assert self._partitions is not None
         return partition_for(entity, self._partitions)
 
@@ -229,9 +230,11 @@ class Coordinator(Generic[S]):
         ids_of: Callable[[S], Iterator[str]],
         operation: Callable[[S, Sequence[str], int], CoordinatorResult[list[T]]],
     ) -> tuple[ErrorCode, list[T]]:
-        """Performs an operation for all that `ids_of` finds in the shards of this node, and returns the items of all
-        results, or the first error. Each loop iteration does some of one shard. Shards that are lost meanwhile are left
-        out."""
+        """Runs a listing operation over the ids that `ids_of` yields in every shard of this node.
+
+        Returns all items, or the first error. Each loop iteration handles a slice of one shard. Shards that are
+        unloaded meanwhile are left out.
+        """
         items: list[T] = []
         for partition in self.runtime.partitions():
             ids: Iterator[str] | None = None

@@ -33,12 +33,12 @@ logger = logging.getLogger(__name__)
 
 RECORDS_BETWEEN_CLOCK_READS: Final = 32
 WINDOW_BYTES: Final = 128 * 1024
-"""So much is searched for the last records at once."""
+"""How many bytes of the log are scanned at a time for the latest record of each key."""
 KEYS_MAX: Final = 50_000
-"""With this many keys, their records are replayed before the search continues. They take some 20 MB."""
+"""The most keys that are collected before their records are replayed. That many take about 20 MB."""
 
 LatestRecord: TypeAlias = tuple[int, int, bytes | None, bytes | None]
-"""offset, timestamp, value, and the topic id in its header"""
+"""A key's latest record: its offset, timestamp, value, and the topic id in its header."""
 
 IS_COMPILED: Final = hasattr(_native, "latest_records")
 OFFSET_MAX: Final = 2**63 - 1
@@ -48,10 +48,10 @@ class _Transactions:
     """Transactions as ranges of offsets, by producer."""
 
     def __init__(self, transactions: Iterable[tuple[int, int, int]]) -> None:
-        """Each is a producer id, and the first and the last offset."""
+        """Takes each transaction as (producer id, first offset, last offset)."""
         self._sorted = sorted(transactions)
         self.numbers: Buffer = memoryview(array("q", (number for each in self._sorted for number in each))).cast("B")
-        """All of it, for the compiled loop."""
+        """The sorted transactions as packed 64-bit integers, for the C extension."""
 
     def include(self, batch: RecordBatch) -> bool:
         if not batch.is_transactional or not self._sorted:
@@ -74,20 +74,20 @@ class LatestRecords:
     """
 
     def __init__(self, undecided: Mapping[int, int]) -> None:
-        """`undecided` has the producers whose last transaction is not decided, and its first offset."""
+        """Starts a scan. `undecided` maps each producer with an open transaction to that transaction's first offset."""
         self.committed: dict[bytes, LatestRecord] = {}
-        """In the order of the log."""
+        """The latest committed record of each key, in log order."""
         self._pending: dict[bytes, dict[int, LatestRecord]] = {}
-        """By key and producer."""
+        """The latest records of open transactions, by key and producer id."""
         self._undecided = _Transactions((producer_id, first, OFFSET_MAX) for producer_id, first in undecided.items())
         self._aborted = _Transactions(())
 
     def expect(self, aborted: Iterable[AbortedTransaction]) -> None:
-        """Learns of all aborted transactions that the next batches belong to."""
+        """Sets the aborted transactions that overlap the next batches, so that their records are skipped."""
         self._aborted = _Transactions((each.producer_id, each.first_offset, each.last_offset) for each in aborted)
 
     def take(self, batches: memoryview, next_offset: int) -> tuple[int, int, int]:
-        """Takes as many of the batches as can be taken at once, at least the first, from `next_offset` on.
+        """Collects the latest records from `next_offset` on, from at least the first of `batches`.
 
         Returns the bytes taken, the next offset, and how many records there were. Raises DecodeError for a damaged
         batch, and for a record without a key.

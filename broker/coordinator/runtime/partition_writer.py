@@ -22,11 +22,13 @@ HighWatermarkListener: TypeAlias = Callable[[TopicPartition, int, int], None]
 
 
 class PartitionWriter(Protocol):
-    """Methods raise ApiError (NOT_LEADER_OR_FOLLOWER, MESSAGE_TOO_LARGE, ...) or StorageError."""
+    """A coordinator's access to its log. Methods raise ApiError (such as NOT_LEADER_OR_FOLLOWER) or StorageError."""
 
     def defer_if_busy(self, topic_partition: TopicPartition, go_on: Callable[[], None]) -> bool:
-        """Returns whether appends are blocked by other work on the log, such as the end of a directory move. If so,
-        `go_on` is called when that is over."""
+        """Returns whether other work on the log, such as finishing a directory move, blocks appends.
+
+        If so, `go_on` is called when that work has finished.
+        """
         ...
 
     def append(
@@ -74,7 +76,7 @@ class PartitionWriter(Protocol):
         ...
 
     def confirm_leadership(self, topic_partition: TopicPartition) -> ResultOrFuture[bool]:
-        """Whether no other broker had become the leader before this call, not even a moment ago."""
+        """Checks that this broker was still the partition's leader at the moment of this call."""
         ...
 
     async def read(

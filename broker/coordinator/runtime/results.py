@@ -17,12 +17,12 @@ ResultOrFuture: TypeAlias = T | asyncio.Future[T]
 
 
 def result_or_future(result: Deferred[T]) -> ResultOrFuture[T]:
-    """Returns the result if it is there, else a future of it."""
+    """Returns a deferred result's value if it is ready, otherwise a future for it."""
     return cast(T, result.result()) if result.done() else result.as_future()
 
 
 def gather_results(outcomes: Sequence[ResultOrFuture[T]]) -> ResultOrFuture[list[T]]:
-    """Returns all responses as one, in their order. It is a value if none of them is a future."""
+    """Combines values and futures into one list, in order. The result is a future only if any input is."""
     for outcome in outcomes:
         if isinstance(outcome, asyncio.Future):
             return asyncio.get_running_loop().create_task(_gather(outcomes))
@@ -46,12 +46,12 @@ async def query_in_batches(
 
 
 def concat_results(outcomes: Sequence[ResultOrFuture[list[T]]]) -> ResultOrFuture[list[T]]:
-    """Returns the items of all responses as one list, in their order."""
+    """Concatenates lists and futures of lists, in order. The result is a future only if any input is."""
     return map_result(gather_results(outcomes), lambda parts: [item for part in parts for item in part])
 
 
 def map_result(outcome: ResultOrFuture[T], make: Callable[[T], R]) -> ResultOrFuture[R]:
-    """Returns the response that `make` makes of this one."""
+    """Applies `make` to a value now, or to a future's result when it is ready."""
     return then(outcome, make) if isinstance(outcome, asyncio.Future) else make(outcome)
 
 

@@ -26,7 +26,7 @@ from storage.producer_entry import VerificationGuard
 T = TypeVar("T")
 
 OnDone: TypeAlias = Callable[[ErrorCode, int], None]
-"""Called once with (error, now_ms). The error is NONE if the operation's records are committed."""
+"""A callback for the end of an operation, given (error, now_ms). The error is NONE if its records are committed."""
 
 TimerKey: TypeAlias = tuple[str, ...]
 
@@ -37,9 +37,9 @@ class EncodedRecords(msgspec.Struct):
     entity: str
     count: int
     payload: bytes
-    """The uncompressed records of one batch, all with the batch's timestamp."""
+    """The encoded, uncompressed records of one batch, all with the batch's timestamp."""
     replay: Callable[[int, Any], None]
-    """Called with the first offset and the shard. It has the same effect as replaying each record."""
+    """Applies the records, given their first offset and the shard. It must equal replaying each record."""
 
 
 class CoordinatorResult(msgspec.Struct, Generic[T], eq=False):
@@ -56,14 +56,19 @@ class CoordinatorResult(msgspec.Struct, Generic[T], eq=False):
     is_atomic: bool = True
     on_done: OnDone | None = None
     encoded: EncodedRecords | None = None
-    """Replaces `records`, outside transactions."""
+    """Already encoded records to append instead of `records`. Not for use in transactions."""
     checks_leadership: bool = False
-    """For a reply without records that does harm if it is stale. No commit shows that this broker still leads."""
+    """Whether to confirm that this broker still leads before replying.
+
+    Set it for a reply that would do harm if stale, and that writes no record whose commit would prove leadership.
+    """
 
 
 class TransactionContext(NamedTuple):
-    """The open transaction of a producer that the records of an operation belong to. `guard` is None if the log has
-    records of the transaction already."""
+    """The producer transaction that an operation's records belong to.
+
+    `guard` is None if the log already has records of that transaction.
+    """
 
     producer_id: int
     producer_epoch: int
@@ -90,7 +95,7 @@ class ShardTimers(Protocol):
     """The timers of one shard. Each has a key. They end with the shard."""
 
     def schedule(self, key: TimerKey, delay_ms: int, operation: TimedOperation) -> None:
-        """Sets the timer of a key, and replaces the one that it had."""
+        """Schedules an operation after a delay, replacing any timer with the same key."""
         ...
 
     def run(self, key: TimerKey, operation: TimedOperation) -> None:
@@ -110,7 +115,7 @@ class CoordinatorShard(Protocol):
     def entity_of(self, record: CoordinatorRecord) -> str: ...
 
     def replay(self, offset: int, timestamp_ms: int, producer_id: int, record: CoordinatorRecord) -> None:
-        """Changes the state as a record of the log says. `timestamp_ms` is the record's own."""
+        """Applies a record of the log to the shard's state. `timestamp_ms` is the record's timestamp."""
         ...
 
     def replay_end_transaction(self, producer_id: int, is_commit: bool) -> Collection[str]:

@@ -30,9 +30,12 @@ class Sweep(Generic[T]):
         tombstones: Callable[[T], Sequence[CoordinatorRecord]],
         on_end: Callable[[ErrorCode, int], None],
     ) -> None:
-        """`candidates` yields each entry that seems obsolete, and None for others. `tombstones` returns the records
-        that remove or replace an entry, or none if it is no longer obsolete. `on_end` is called once, with an error or
-        NONE and the number of those entries."""
+        """Prepares a background pass that removes or replaces obsolete entries of a shard.
+
+        `candidates` yields each entry that seems obsolete, and None for others. `tombstones` returns the records that
+        remove or replace an entry, or none if it is no longer obsolete. `on_end` is called once, with an error or NONE
+        and the number of those entries.
+        """
         self._timers = timers
         self._key = key
         self._candidates = candidates
@@ -42,7 +45,7 @@ class Sweep(Generic[T]):
         self._removed = 0
 
     def run_slice(self, now_ms: int) -> CoordinatorResult[None]:
-        """Does one slice, and sets the timer for the next. This is an operation of the shard."""
+        """Runs one slice of the sweep as an operation of the shard, and schedules the next."""
         is_last = self._scan()
         removals: list[Sequence[CoordinatorRecord]] = []
         if is_last or len(self._found) >= REMOVALS_PER_SLICE:
@@ -60,7 +63,7 @@ class Sweep(Generic[T]):
         return CoordinatorResult(None, list(chain.from_iterable(removals)), saw=(), is_atomic=False, on_done=on_done)
 
     def _scan(self) -> bool:
-        """Looks at some entries. Returns whether these were the last."""
+        """Scans the next entries for obsolete ones. Returns whether the scan has reached the end."""
         for _ in range(ENTRIES_PER_SLICE):
             try:
                 entry = next(self._candidates)

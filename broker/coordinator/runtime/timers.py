@@ -100,7 +100,7 @@ class _Entry:
 
 
 class KeyedTimers:
-    """Implements ShardTimers. `perform` runs the operation of a timer that is due."""
+    """A shard's timers, one per key (implements ShardTimers). `perform` runs the operation of a timer that is due."""
 
     def __init__(self, alarms: AlarmClock, clock: Clock, perform: Callable[[TimerKey, TimedOperation], None]) -> None:
         self._alarms = alarms

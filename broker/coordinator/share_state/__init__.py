@@ -1,5 +1,7 @@
 """The share coordinator, which keeps the state of share partitions on `__share_group_state`, and its client (KIP-932).
 
+Start with `share_shard.py`.
+
 A share partition is one partition of a topic as one share group sees it. Its state is a start offset, and the delivery
 state of records behind that. The group coordinator initializes and deletes the state. The leader of the partition reads
 and writes it. Both ask through the `Persister`, because the share coordinator may be any broker.

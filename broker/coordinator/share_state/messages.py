@@ -1,4 +1,4 @@
-"""Calls and results as the messages of the five APIs of the share coordinator, in both directions.
+"""Converts calls and results to and from the messages of the share coordinator's five APIs.
 
 All five have one form: a group id, and partitions by topic. They differ only in the fields of a partition, and those
 have the names of the fields of the call and of the result.
@@ -29,9 +29,9 @@ from protocol.schema import Message
 class _MessageFormat(NamedTuple):
     api_key: int
     name: str
-    """The beginning of the names of the classes for a topic."""
+    """The name prefix of the API's per-topic message classes."""
     response_fields: tuple[str, ...] = ()
-    """The numbers of a result that the response has."""
+    """The numeric fields of `StateResult` that the API's response carries."""
 
 
 _FORMS: Final[Mapping[type[Call], _MessageFormat]] = {
@@ -62,7 +62,7 @@ def request_of(kind: type[Call], group_id: str, calls: Mapping[SharePartitionKey
 
 
 def calls_in(request: Any) -> list[tuple[SharePartitionKey, Call]]:
-    """A key may come several times: Apache Kafka puts all writes that wait for one coordinator into one request."""
+    """Returns the calls in a share coordinator request. A key may repeat, because Apache Kafka batches writes."""
     kind = _KINDS[request.SPEC.key]
 
     def call(partition: Any) -> Any:

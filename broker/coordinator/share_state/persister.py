@@ -36,11 +36,11 @@ if TYPE_CHECKING:
     from broker.coordinator.share_state.remote_coordinator import CoordinatorConnection, RemoteCoordinator
 
 PATIENCE_S: Final = 20.0
-"""It is longer than the session of a dead broker, and shorter than the request timeout of clients."""
+"""How long a call is retried. It exceeds a dead broker's session, but is below the clients' request timeout."""
 BACKOFF_S: Final = 0.01
 BACKOFF_MAX_S: Final = 0.5
 WAITING_MAX: Final = 10_000
-"""This many calls may wait for one key."""
+"""The most calls that may be queued for one share partition."""
 MERGED_BATCHES_MAX: Final = 10_000
 
 _PASSING: Final = frozenset(
@@ -81,7 +81,10 @@ class StatePersister:
         alarms: AlarmClock,
         clock: Clock,
     ) -> None:
-        """`endpoint_of` gives the endpoint of a broker that is alive. `create_topic` asks for `__share_group_state`."""
+        """Creates the client of the share coordinators.
+
+        `endpoint_of` returns a live broker's endpoint. `create_topic` requests the creation of `__share_group_state`.
+        """
         self._node_id = node_id
         self._local = local
         self._image = image
@@ -91,7 +94,7 @@ class StatePersister:
         self._alarms = alarms
         self._clock = clock
         self._queues: dict[SharePartitionKey, deque[_Pending]] = {}
-        """The first call of each queue is in progress."""
+        """The queued calls for each share partition. The first in each queue is in progress."""
         self._remotes: dict[int, RemoteCoordinator] = {}
         self._is_closed = False
 
@@ -163,7 +166,7 @@ class StatePersister:
             del self._queues[key]
 
     def _may_pass(self, key: SharePartitionKey, error: ErrorCode) -> bool:
-        """The coordinator may hear of a new topic later than this node."""
+        """Whether an error is temporary. An unknown topic is if this node knows it, as the coordinator may lag."""
         return error in _PASSING or (error == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION and self._local.exists(key))
 
     def _coordinator_of(self, key: SharePartitionKey) -> ShareCoordinator | RemoteCoordinator | None:
@@ -190,7 +193,7 @@ class StatePersister:
 
 
 def _merge_writes(queue: deque[_Pending]) -> None:
-    """Makes one write of the first writes of a queue, as far as they have the same epochs."""
+    """Merges the writes at the head of a queue into one, as long as their epochs are equal."""
     head, write = queue[0], queue[0].call
     if not isinstance(write, Write):
         return

@@ -40,7 +40,10 @@ class RemoteCoordinator:
         self._senders: set[asyncio.Task[None]] = set()
 
     def call(self, key: SharePartitionKey, call: Call, give: Callable[[StateResult], None]) -> None:
-        """`give` gets the result once. A key must have only one call in progress."""
+        """Queues a call to the remote coordinator.
+
+        `give` gets the result once. A key may have only one call running.
+        """
         self._waiting.setdefault((type(call), key.group_id), {})[key] = call, give
         if len(self._senders) < SHARE_REQUESTS_IN_FLIGHT:
             self._senders.add(asyncio.get_running_loop().create_task(self._run()))
@@ -70,7 +73,7 @@ class RemoteCoordinator:
                 give(results.get(key, NO_RESPONSE))
 
     def close(self) -> None:
-        """Ends all calls as unanswered."""
+        """Closes the connection, and fails all calls with NETWORK_EXCEPTION."""
         self._connection.close()
         for sender in self._senders:
             sender.cancel()

@@ -42,7 +42,7 @@ class ShareCoordinator(Coordinator["ShareShard"]):
         image: Callable[[], MetadataImage],
     ) -> None:
         self.writes_count = 0
-        """The writes of leaders, refused ones too, for the metrics page."""
+        """The number of state writes from partition leaders, including rejected ones, for the metrics page."""
         self._settings = settings
         self._writer = writer
         self._image = image
@@ -77,7 +77,10 @@ class ShareCoordinator(Coordinator["ShareShard"]):
             self.runtime.for_each_shard(lambda shard: shard.pruning.sweep_soon())
 
     def call(self, key: SharePartitionKey, call: Call, give: Callable[[StateResult], None]) -> None:
-        """`give` gets the result once, perhaps before this returns. It must not make another call."""
+        """Runs a call on the key's shard, and passes the result to `give` once, possibly before returning.
+
+        `give` must not make another call.
+        """
         if self._partitions is None:
             give(refusal(ErrorCode.COORDINATOR_NOT_AVAILABLE))
             return

@@ -39,8 +39,10 @@ from protocol.schema import Buffer
 DONE: Final = StateResult()
 
 DeleteRecords: TypeAlias = Callable[[int, int], bool]
-"""Takes the new start offset of the log, and the offset below which records must be on disk for that. Returns False if
-they are not there yet."""
+"""A function that deletes the log's records below its first argument, once those below its second are on disk.
+
+It returns False if they are not synced yet.
+"""
 
 SYNC_WAIT_MS: Final = 1000
 _SWEEP: Final = ("share-sweep",)
@@ -79,7 +81,7 @@ class LogPruner:
         self._is_sweep_due = False
 
     def start(self) -> None:
-        """It prunes at once, because a crash may have put the start of the log back."""
+        """Starts pruning. The first run is immediate, because a crash may have moved the log start offset back."""
         self.sweep_soon()
         self._timers.schedule(_PRUNE, 0, self._prune)
 
@@ -89,7 +91,7 @@ class LogPruner:
 
     @property
     def _records_max(self) -> int:
-        """It grows with the number of keys, so that snapshots stay a small part of the log."""
+        """How many records trigger a sweep. It grows with the keys, so that snapshots stay a small part of the log."""
         return max(self._settings.records_between_prunings, 4 * len(self._states))
 
     # ---- new snapshots, and tombstones
@@ -158,7 +160,10 @@ class ShareShard:
         leader_epoch_of: Callable[[SharePartitionKey], int],
         delete_records: DeleteRecords,
     ) -> None:
-        """`exists` says whether the metadata has the partition of a key. If so, `leader_epoch_of` has its epoch."""
+        """Creates an empty shard.
+
+        `exists` says whether the metadata has a key's partition. If so, `leader_epoch_of` returns its leader epoch.
+        """
         self.states = StoredStates()
         self.pruning = LogPruner(self.states, settings, timers, exists, delete_records)
         self._settings = settings
@@ -187,7 +192,7 @@ class ShareShard:
         yield
 
     def on_unloaded(self) -> None:
-        """The shard parks no requests."""
+        """Does nothing, because this shard keeps no pending requests."""
 
     # ---- calls
 
@@ -235,7 +240,10 @@ class ShareShard:
         return snapshot_record(key, state)
 
     def _read(self, key: SharePartitionKey, call: Read, now_ms: int) -> tuple[StateResult, CoordinatorRecord | None]:
-        """A read by a new leader records its epoch, which fences the old leader."""
+        """Reads a share partition's state.
+
+        A read by a new leader also stores its epoch, which fences the old leader.
+        """
         _check_number(call.leader_epoch, "leader epoch")
         state = self._state_for_leader(key, call.leader_epoch, "Read")
         self._check_exists(key)

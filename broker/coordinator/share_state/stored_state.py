@@ -72,14 +72,14 @@ class StoredStates(dict[SharePartitionKey, StoredState]):
 
 
 def batches_of(listed: Iterable[Any]) -> list[StateBatch]:
-    """Returns the batches of a record or a message."""
+    """Converts the state batches of a record or message into `StateBatch` values."""
     return [
         StateBatch(each.first_offset, each.last_offset, each.delivery_state, each.delivery_count) for each in listed
     ]
 
 
 def listed_as(kind: Any, batches: Iterable[StateBatch]) -> list[Any]:
-    """Returns batches in the class that a record or a message has for them."""
+    """Converts state batches into a list of `kind` structs, for a record or message."""
     return [
         kind(first_offset=first, last_offset=last, delivery_state=state, delivery_count=count)
         for first, last, state, count in batches

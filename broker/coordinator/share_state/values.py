@@ -26,7 +26,7 @@ class SharePartitionKey(NamedTuple):
 
     @classmethod
     def parse(cls, text: str) -> SharePartitionKey:
-        """Reads a key of FindCoordinator. Raises ValueError for any other text."""
+        """Parses a FindCoordinator key of the form GROUP:TOPIC_ID:PARTITION. Raises ValueError if it is malformed."""
         group_id, topic_id, partition = text.rsplit(":", 2)
         is_number = partition.isascii() and partition.lstrip("+-").isdigit()
         if not group_id.strip() or not is_number or not -(2**31) <= int(partition) < 2**31:
@@ -56,14 +56,14 @@ class StateResult(NamedTuple):
     state_epoch: int = 0
     start_offset: int = NO_START_OFFSET
     batches: Sequence[StateBatch] = ()
-    """They are sorted and disjoint, and none lies below the start offset."""
+    """The delivery states of the records from the start offset on, as sorted, disjoint ranges."""
     leader_epoch: int = 0
     delivery_complete_count: int = NO_COUNT
-    """How many records behind the start offset need no further delivery."""
+    """How many records at or after the start offset need no further delivery."""
 
 
 _DONE_STATES: Final = (2, 4)
-"""ACKNOWLEDGED and ARCHIVED."""
+"""The delivery states of finished records: ACKNOWLEDGED and ARCHIVED."""
 
 
 def complete_count_from(batches: Iterable[StateBatch], offset: int) -> int:
@@ -113,8 +113,11 @@ Call: TypeAlias = Initialize | Read | Write | Delete | ReadSummary
 
 
 class Persister(Protocol):
-    """The part of the client that leaders of partitions use. Calls for one key take effect in their order. A future
-    always gets a result. After COORDINATOR_NOT_AVAILABLE a write may still have happened."""
+    """The interface through which partition leaders read and write share state.
+
+    Calls for one key take effect in order. A future always gets a result. After COORDINATOR_NOT_AVAILABLE, a write may
+    still have happened.
+    """
 
     def call(self, key: SharePartitionKey, call: Call) -> asyncio.Future[StateResult]: ...
 

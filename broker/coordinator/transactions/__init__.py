@@ -1,4 +1,4 @@
-"""The transaction coordinator, and the partition leaders' part in transactions.
+"""The transaction coordinator, and the partition leaders' part in transactions. Start with `transaction.py`.
 
     EndTxn -> PREPARE_COMMIT or PREPARE_ABORT appended -> committed: answer, and markers to the leaders
            -> all markers written: COMPLETE appended

@@ -44,7 +44,7 @@ class CoordinatorConnection(Protocol):
 
 
 LocalCoordinator = Callable[[ProducerTransaction, Collection[TopicPartition], bool], ResultOrFuture[Errors]]
-"""This broker's transaction coordinator. The flag is `verify_only`, and the result has a code for each partition."""
+"""A call to this broker's own transaction coordinator. The flag is `verify_only`. It returns a code per partition."""
 
 
 @dataclass(slots=True, eq=False, repr=False)
@@ -53,7 +53,7 @@ class _PendingRequest:
     partitions: Collection[TopicPartition]
     operation: SupportedOperation
     deferred: Deferred[Errors] = field(default_factory=Deferred)
-    """The first response that is given counts."""
+    """The request's eventual result. Only the first one that is set counts."""
 
     def fail(self, code: ErrorCode) -> None:
         self.deferred.give(dict.fromkeys(self.partitions, code))
@@ -83,7 +83,7 @@ class AddPartitionsToTxnManager:
         connect: Callable[[Endpoint], CoordinatorConnection],
         local: LocalCoordinator,
     ) -> None:
-        """`endpoint_of` gives the endpoint of a broker that is alive, on the listener between brokers."""
+        """Creates the manager. `endpoint_of` returns a live broker's endpoint on the inter-broker listener."""
         self._node_id = node_id
         self._image = image
         self._endpoint_of = endpoint_of
@@ -97,7 +97,7 @@ class AddPartitionsToTxnManager:
     def ask(
         self, transaction: ProducerTransaction, partitions: Collection[TopicPartition], operation: SupportedOperation
     ) -> ResultOrFuture[Errors]:
-        """Asks the coordinator. The response has the errors of partitions, in terms that producers know."""
+        """Asks the transaction's coordinator to verify or add partitions, and returns their errors for the producer."""
 
         def for_producer(errors: Errors) -> Errors:
             failed = {each: _error_for_producer(code, operation) for each, code in errors.items() if code}
@@ -219,7 +219,7 @@ def _complete_requests(response: AddPartitionsToTxnResponse, requests: Mapping[s
 
 
 def _error_for_producer(code: ErrorCode, operation: SupportedOperation) -> ErrorCode:
-    """Returns the error that the producer knows for this one."""
+    """Translates a coordinator's error into one that the producer's version understands."""
     if code == ErrorCode.PRODUCER_FENCED:
         return ErrorCode.INVALID_PRODUCER_EPOCH
     if code == ErrorCode.TRANSACTION_ABORTABLE and operation is SupportedOperation.VERIFY:

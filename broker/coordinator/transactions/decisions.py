@@ -86,8 +86,10 @@ def _may_be(transaction: Transaction, expected: ProducerIdAndEpoch) -> bool:
 
 
 def _is_next(transaction: Transaction, producer: ProducerIdAndEpoch) -> bool:
-    """Whether the producer already uses the id and epoch that it got with the end of the transaction, while the markers
-    are still being written. It has to wait then. After the last epoch of its id it has another id."""
+    """Whether the producer already uses the id and epoch of its next transaction, while markers are being written.
+
+    It then has to wait. If its old id has run out of epochs, it has a new id.
+    """
     return transaction.state.is_prepared and (producer.producer_id, producer.epoch) == identity_when_complete(
         transaction
     )
@@ -166,9 +168,12 @@ def _end_with_bump(
     take_producer_id: TakeProducerId,
     now_ms: int,
 ) -> Decision:
-    """Each end bumps the epoch. So a request in the current epoch means this transaction, and one in the epoch before
-    is a retry. It is none if an older client made the last end, which does not bump the epoch: that client has replaced
-    the one that asks. Kafka does not check this, and gives both the same epoch."""
+    """Decides on an EndTxn of transaction version 2, where each end bumps the producer epoch.
+
+    A request in the current epoch means this transaction, and one in the previous epoch is a retry. The exception is if
+    an older client, which does not bump the epoch, ended the last one: that client has replaced the sender. Kafka does
+    not check this, and gives both the same epoch.
+    """
     if _is_next(transaction, producer):
         return ErrorCode.CONCURRENT_TRANSACTIONS
     is_retry_over_rotation = (
@@ -217,8 +222,7 @@ def _prepared_with_bump(
 def abort_without_client(
     transaction: Transaction, server_version: int, take_producer_id: TakeProducerId, now_ms: int
 ) -> Decision:
-    """Aborts an ongoing transaction that took too long, or whose producer restarts, in an epoch that its producer does
-    not have."""
+    """Aborts an ongoing transaction that timed out or whose producer restarted, and bumps the epoch to fence it."""
     assert transaction.state is TransactionState.ONGOING
     abort = TransactionState.PREPARE_ABORT
     if server_version >= EPOCH_BUMP_VERSION:

@@ -19,7 +19,7 @@ class ListFilter(NamedTuple):
     states: frozenset[TransactionState] | None = None
     producer_ids: frozenset[int] | None = None
     duration_ms: int = -1
-    """The time for which a transaction must have run at least. One that never began counts as very old, as in Kafka."""
+    """The minimum age of a listed transaction. One that never began counts as very old, as in Kafka."""
     matches: Callable[[str], bool] | None = None
     """Says whether a transactional id is wanted."""
 
@@ -34,7 +34,7 @@ class ListFilter(NamedTuple):
 
 
 def states_of(titles: Collection[str]) -> tuple[frozenset[TransactionState] | None, list[str]]:
-    """Returns the states that a filter names, or None if it is empty, and the words that are no states."""
+    """Parses the state filter of ListTransactions. Returns the states (None if it is empty) and the unknown names."""
     states = frozenset(STATES_BY_TITLE[title] for title in titles if title in STATES_BY_TITLE)
     unknown = [title for title in titles if title not in STATES_BY_TITLE and title not in TITLES_NEVER_SEEN]
     return (states if titles else None), list(dict.fromkeys(unknown))

@@ -35,7 +35,7 @@ from protocol.ids import TopicPartition
 
 
 class LossRecovery:
-    """Collects the transactional ids that the shard has to retire or abort, and answers the leaders' questions."""
+    """Tracks the transactional ids to fence or abort after a log loss, and tells leaders how transactions ended."""
 
     def __init__(self, log: TopicPartition, transactions: Mapping[str, Transaction], partitions: Partitions) -> None:
         self._transactions = transactions
@@ -44,7 +44,7 @@ class LossRecovery:
         self.to_retire: dict[str, None] = {}
         self.to_abort: dict[str, None] = {}
         self._marked: set[str] = set()
-        """The ids to retire whose decided commit has reached all its partitions."""
+        """The ids in `to_retire` whose commit marker has reached all their partitions."""
         self._is_loaded = False
 
     def is_pending(self, transactional_id: str) -> bool:
@@ -101,8 +101,10 @@ class LossRecovery:
         return not is_committing or transactional_id in self._marked
 
     def find_outcomes(self, asked: Sequence[tuple[OpenTransaction, int | None]]) -> list[Outcome]:
-        """Tells a leader how to end each of its open transactions. Each comes with the leader epoch of its partition's
-        loss, or None if the question is not about a loss in that partition."""
+        """Returns how a partition leader should end each of its open transactions.
+
+        Each comes with the leader epoch at which its partition lost records, or None if that partition lost none.
+        """
         transactions = self._transactions.values()
         owners = {each.last_commit.producer_id: each for each in transactions if each.last_commit is not None}
         owners |= {each.producer_id: each for each in transactions}

@@ -56,7 +56,7 @@ class MarkerStatus(Enum):
     """The marker is written, or need not be, because the partition cannot have records of the transaction."""
     RETRY = "retry"
     REFUSED = "refused"
-    """The partition knows a later epoch of the producer or of the coordinator."""
+    """The marker was rejected, because the partition knows a later producer or coordinator epoch."""
 
 
 _STATUS_BY_ERROR: Final = {
@@ -66,7 +66,7 @@ _STATUS_BY_ERROR: Final = {
     ErrorCode.INVALID_PRODUCER_EPOCH: MarkerStatus.REFUSED,
     ErrorCode.TRANSACTION_COORDINATOR_FENCED: MarkerStatus.REFUSED,
 }
-"""Other errors, which are fatal in Kafka, are retried here."""
+"""The status of a marker for each error code. All other errors are retried, although they are fatal in Kafka."""
 
 
 class MarkerEntry:
@@ -135,16 +135,15 @@ def _code(number: int) -> ErrorCode:
 
 
 class LocalMarkers(Protocol):
-    """The partitions that this broker leads."""
+    """Writes transaction markers to the partitions that this broker leads."""
 
     def write_markers(self, markers: Sequence[PartitionMarker]) -> ResultOrFuture[MarkerErrors]:
-        """Every marker is appended by the time this returns or soon after, and the result follows once it is
-        replicated. It never raises; each partition has an error code."""
+        """Appends markers, and returns an error code for each partition once they are replicated. It never raises."""
         ...
 
 
 class MarkerSender:
-    """Implements Markers, and Publisher to learn of new leaders."""
+    """Sends transaction markers to partition leaders until they are written. It watches metadata for new leaders."""
 
     def __init__(
         self,
@@ -167,7 +166,7 @@ class MarkerSender:
         self._local_entries: list[MarkerEntry] = []
         self._local_responses: set[asyncio.Future[MarkerErrors]] = set()
         self._waiting: list[MarkerEntry] = []
-        """Markers that are grouped by leader again after a pause."""
+        """The markers that wait for a retry, at which their leaders are looked up again."""
         self._alarm: Alarm | None = None
         self._is_closed = False
 
@@ -186,7 +185,7 @@ class MarkerSender:
             self.on_leaders_changed()
 
     def on_leaders_changed(self) -> None:
-        """Sends markers to the new leaders of their partitions. A partition may be deleted as well."""
+        """Reroutes the queued markers after partitions have changed their leader or been deleted."""
         entries, self._waiting = self._waiting, []
         for broker_id, queue in list(self._queues.items()):
             entries += queue.take_if(lambda entry, of=broker_id: self._is_elsewhere(entry, of))  # type: ignore[misc]
@@ -286,7 +285,7 @@ class MarkerSender:
         local_response.add_done_callback(on_done)
 
     def ready(self, entries: Iterable[MarkerEntry]) -> list[MarkerEntry]:
-        """Returns the entries that are still wanted, with the current epoch of the coordinator."""
+        """Returns the entries that still need sending, after setting the current coordinator epoch in each."""
         wanted = []
         for entry in entries:
             epoch = entry.pending.coordinator_epoch()
@@ -329,7 +328,7 @@ class MarkerSender:
         return epoch is not None and entry.coordinator_epoch < epoch
 
     def failed(self, entries: Iterable[MarkerEntry]) -> None:
-        """There was no response, so the markers may be written or not. They are sent again."""
+        """Schedules markers to be sent again, because their request got no response and they may not be written."""
         self._send_later(entry for entry in entries if not entry.pending.is_cancelled)
 
 
@@ -351,8 +350,10 @@ class _MarkerQueue:
             self._task = asyncio.get_running_loop().create_task(self._run())
 
     def take_if(self, condition: Callable[[MarkerEntry], bool]) -> list[MarkerEntry]:
-        """Takes the entries that fulfil the condition out of the queue. The request that is on its way is cancelled if
-        all its entries do, because the broker may be dead and never answer."""
+        """Removes and returns the queued entries that meet a condition.
+
+        If all entries of the request in flight meet it too, that request is cancelled, as the broker may never respond.
+        """
         taken = [entry for entry in self._queue if condition(entry)]
         if taken:
             self._queue = deque(entry for entry in self._queue if not condition(entry))

@@ -34,7 +34,10 @@ from storage.producer_entry import RECOVERY_MARKER_VERSION
 RETRY_S: Final = 0.05
 RETRY_MAX_S: Final = 1.0
 LATE_APPEND_S: Final = 30.0
-"""An append that a coordinator allowed before its loss may still be waiting for a slow disk."""
+"""How long after a coordinator's log loss the open transactions are checked again.
+
+An append that the coordinator allowed before the loss may still be waiting for a slow disk.
+"""
 ASKED_AT_ONCE: Final = 200
 
 _Open = tuple[Replica, OpenTransaction]
@@ -68,7 +71,7 @@ class OpenTransactions:
                 each.cancel()
 
     def serve(self, call: Call) -> ResultOrFuture[Reply]:
-        """Handles the call of another broker."""
+        """Handles another broker's call to check partitions, or to find the outcomes of open transactions."""
         if call.check is not None:
             return map_result(self._checks.check_here(call.check), Reply)
         return Reply() if call.find is None else asyncio.ensure_future(self._ask(self._node_id, call.find))

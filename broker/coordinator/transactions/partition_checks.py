@@ -34,7 +34,7 @@ CALL_TIMEOUT_S: Final = 5.0
 
 
 class PartitionChecks:
-    """Implements Partitions."""
+    """Checks and syncs a transaction's partitions at their leaders, for the coordinator (implements Partitions)."""
 
     def __init__(
         self,
@@ -45,7 +45,7 @@ class PartitionChecks:
         losses: Losses,
         is_synced: Callable[[str], bool] | None,
     ) -> None:
-        """`is_synced` says whether a topic has flush.messages=1. It is None if transactions are never synced."""
+        """Creates the checker. `is_synced` says whether a topic has flush.messages=1; None turns off all syncing."""
         self._node_id = node_id
         self._replicas = replicas
         self.image = image
@@ -111,7 +111,10 @@ class PartitionChecks:
         return (await self.send(leader, Call(check=call))).checked
 
     async def send(self, broker_id: int, call: Call) -> Reply:
-        """Returns an empty reply after any failure."""
+        """Sends a call to another broker in a WriteTxnMarkers tagged field.
+
+        Returns an empty reply after any failure.
+        """
         request = WriteTxnMarkersRequest()
         encode_tag(request, Tag.TRANSACTION_CALL, call)
         try:

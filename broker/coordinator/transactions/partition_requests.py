@@ -21,18 +21,17 @@ from protocol.messages.add_partitions_to_txn import AddPartitionsToTxnRequest, A
 NEWEST_VERSION: Final = 5
 BATCH_VERSION: Final = 4
 FENCED_VERSION: Final = 2
-"""The first version whose clients know PRODUCER_FENCED (KIP-588)."""
+"""The first version of AddPartitionsToTxn whose clients know PRODUCER_FENCED (KIP-588)."""
 CLIENT_TRANSACTION_VERSION: Final = 0
 BROKER_TRANSACTION_VERSION: Final = 2
-"""The transaction.version of a producer for which a broker asks. The one above is that of a producer that asks
-itself."""
+"""The transaction.version assumed for a producer when a broker adds partitions on its behalf."""
 
 Errors: TypeAlias = Mapping[TopicPartition, ErrorCode]
 
 
 class PartitionRequests:
     def __init__(self, coordinator: TransactionCoordinator, exists: Callable[[TopicPartition], bool]) -> None:
-        """`exists` says whether the metadata knows the partition."""
+        """Creates the AddPartitionsToTxn handler. `exists` says whether the metadata has a partition."""
         self._coordinator = coordinator
         self._exists = exists
 
@@ -42,8 +41,11 @@ class PartitionRequests:
         version: int = NEWEST_VERSION,
         refused: Collection[str] = (),
     ) -> ResultOrFuture[AddPartitionsToTxnResponse]:
-        """`version` is that of the request as it came. The response has the error codes of that version. `refused` are
-        the topics to which the producer may not write."""
+        """Handles an AddPartitionsToTxn request.
+
+        `version` is the one that the client sent, and determines the error codes. `refused` are the topics to which the
+        producer may not write.
+        """
 
         def respond(results: Sequence[Errors]) -> AddPartitionsToTxnResponse:
             return AddPartitionsToTxnResponse(
@@ -77,7 +79,7 @@ class PartitionRequests:
         version: int = NEWEST_VERSION,
         refused: Collection[str] = (),
     ) -> ResultOrFuture[Errors]:
-        """Handles one transaction, and returns a code for each partition."""
+        """Adds partitions to one transaction, or only verifies them, and returns an error code for each."""
         if refused or not all(map(self._exists, partitions)):
             problems = {each: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION for each in partitions if not self._exists(each)}
             problems |= {each: ErrorCode.TOPIC_AUTHORIZATION_FAILED for each in partitions if each.topic in refused}

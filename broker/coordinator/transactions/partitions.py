@@ -31,7 +31,7 @@ class Partitions(Protocol):
         ...
 
     def surviving_end(self, partition: TopicPartition) -> int:
-        """Returns where a log that this broker leads continued after its last loss, or 0."""
+        """Returns the offset at which a log that this broker leads continued after it last lost records, or 0."""
         ...
 
     def partition_of(self, found: OpenTransaction) -> TopicPartition | None: ...
@@ -39,7 +39,10 @@ class Partitions(Protocol):
     def check(
         self, producer_id: int, partitions: Collection[TopicPartition], *, syncs: bool
     ) -> ResultOrFuture[CheckResult]:
-        """Returns the producer's open transactions, after the syncs. It makes one attempt, and never raises."""
+        """Returns the producer's open transactions in these partitions, syncing them first if `syncs` is set.
+
+        It makes one attempt, and never raises.
+        """
         ...
 
 

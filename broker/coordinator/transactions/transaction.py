@@ -26,15 +26,15 @@ NO_PRODUCER_ID: Final = -1
 NO_PRODUCER_EPOCH: Final = -1
 NO_TIME: Final = -1
 EPOCH_MAX: Final = 2**15 - 1
-"""The last epoch. Clients never get it, so that each of their epochs can still be fenced."""
+"""The highest producer epoch. Clients never get it, so that each of their epochs can still be fenced."""
 NO_TIMEOUT_MS: Final = 2**31 - 1
-"""The timeout of transactions in two phases (KIP-939), which are never aborted for their age."""
+"""The timeout of two-phase commit transactions (KIP-939), which are never aborted for their age."""
 EPOCH_BUMP_VERSION: Final = 2
 """The transaction.version from which every transaction has an epoch of its own."""
 
 
 class TransactionState(IntEnum):
-    """The states, with the numbers that the log has for them."""
+    """The states of a transaction, with their codes in `__transaction_state`."""
 
     EMPTY = 0
     ONGOING = 1
@@ -48,7 +48,7 @@ class TransactionState(IntEnum):
         self.is_prepared = self.name.startswith("PREPARE")
         """Whether the end of the transaction is decided, and its markers are being written."""
         self.is_at_rest = self.name == "EMPTY" or self.name.startswith("COMPLETE")
-        """Whether there is no transaction."""
+        """Whether no transaction is in progress in this state."""
 
     @property
     def title(self) -> str:
@@ -67,9 +67,12 @@ class ProducerIdAndEpoch(msgspec.Struct, frozen=True):
 
 
 class Transaction(msgspec.Struct, frozen=True, kw_only=True):
-    """`last_epoch` is the epoch before the current one if its producer may repeat the request that has changed it
-    (KIP-360), else -1. The log keeps it from transaction.version 1 on. `next_producer_id` is the id that the
-    producer gets when the transaction is complete, because `epoch` is the last one of its current id."""
+    """The immutable state of one transactional id.
+
+    `last_epoch` is the previous epoch if its producer may retry the request that bumped it (KIP-360), else -1. The log
+    keeps it from transaction.version 1 on. `next_producer_id` is the id that the producer gets when the transaction
+    completes, if its current id has run out of epochs.
+    """
 
     transactional_id: str
     producer_id: int
@@ -85,7 +88,7 @@ class Transaction(msgspec.Struct, frozen=True, kw_only=True):
     client_version: int = 0
     """The transaction.version that the client has used."""
     last_commit: Commit | None = None
-    """Kept until the next commit, for a partition that loses its marker."""
+    """Identifies the records of the last commit, in case a partition loses its marker. Kept until the next commit."""
 
     @property
     def is_epoch_exhausted(self) -> bool:
@@ -127,7 +130,7 @@ def new_transaction(transactional_id: str, producer_id: int, timeout_ms: int, no
 
 
 def with_new_epoch(transaction: Transaction, epoch: int, last_epoch: int, timeout_ms: int, now_ms: int) -> Transaction:
-    """A producer begins, in the next epoch, or once more in the one whose answer was lost."""
+    """Returns the state after InitProducerId: in the next epoch, or in the same one if the response was lost."""
     assert transaction.state.is_at_rest and epoch in (transaction.epoch, transaction.epoch + 1) and epoch < EPOCH_MAX
     return _with_changes(
         transaction,
@@ -144,7 +147,7 @@ def with_new_epoch(transaction: Transaction, epoch: int, last_epoch: int, timeou
 def with_new_producer_id(
     transaction: Transaction, producer_id: int, last_epoch: int, timeout_ms: int, now_ms: int
 ) -> Transaction:
-    """A producer begins with another id, because the epochs of its old one are used up."""
+    """Returns the state after InitProducerId with a new producer id, because the old one has run out of epochs."""
     assert transaction.state.is_at_rest and producer_id != transaction.producer_id
     return _with_changes(
         transaction,
@@ -176,9 +179,11 @@ def with_partitions(
 def prepare_end(
     transaction: Transaction, state: TransactionState, client_version: int, next_producer_id: int, now_ms: int
 ) -> Transaction:
-    """The end of the transaction is decided, and cannot be taken back. From version 2 on this also ends the producer's
-    epoch, and a transaction without partitions can be aborted, because the client may not know whether any were
-    added."""
+    """Returns the transaction in PREPARE_COMMIT or PREPARE_ABORT, a decision that cannot be taken back.
+
+    From version 2 on this also bumps the epoch, and a transaction without partitions can be aborted, because the client
+    may not know whether any were added.
+    """
     assert state.is_prepared and not transaction.state.is_prepared
     assert transaction.state is TransactionState.ONGOING or state is TransactionState.PREPARE_ABORT
     epoch, last_epoch = transaction.epoch, transaction.last_epoch
@@ -205,7 +210,10 @@ def fence_producer(transaction: Transaction) -> Transaction:
 
 
 def complete_end(transaction: Transaction, now_ms: int) -> Transaction:
-    """All markers are written. `last_epoch` stays the one that the client knew, even if the producer id changes."""
+    """Returns the transaction as completed, once all its markers are written.
+
+    `last_epoch` stays the one that the client knew, even if the producer id changes.
+    """
     assert transaction.state.is_prepared
     is_commit = transaction.state is TransactionState.PREPARE_COMMIT
     producer_id, epoch = identity_when_complete(transaction)

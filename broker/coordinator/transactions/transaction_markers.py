@@ -44,15 +44,14 @@ _NOT_READY: Final = frozenset(
         ErrorCode.NOT_COORDINATOR,
     }
 )
-"""Errors of the group coordinator for which coordinators of transactions get NOT_LEADER_OR_FOLLOWER, the one they
-know."""
+"""The group coordinator's errors that become NOT_LEADER_OR_FOLLOWER, which transaction coordinators understand."""
 
 
 class TransactionMarkers:
     def __init__(
         self, replicas: ReplicaManager, groups: GroupCoordinator, clock: Clock, timeout_ms: Callable[[], int]
     ) -> None:
-        """`timeout_ms` returns request.timeout.ms, the time that replicas have to follow."""
+        """Creates the marker writer. `timeout_ms` returns request.timeout.ms, which limits the wait for replication."""
         self._replicas = replicas
         self._groups = groups
         self._clock = clock
@@ -62,7 +61,7 @@ class TransactionMarkers:
         return map_result(self.write_markers(list(_requested_markers(request))), self._respond)
 
     def _respond(self, errors: MarkerErrors) -> WriteTxnMarkersResponse:
-        """Names the synced partitions, so that the coordinator need not ask for their syncs."""
+        """Builds the WriteTxnMarkers response. It names the partitions already synced, which saves a request."""
         response = _response_of(errors)
         written = (self._replicas.by_name.get(partition) for (_, partition), error in errors.items() if not error)
         if synced := {each.topic_partition for each in written if each is not None and each.has_synced_committed}:
@@ -172,7 +171,7 @@ class _MarkerWrites:
         return finish
 
     def wait_for(self, replica: Replica, offset: int, finish: OnOutcome) -> None:
-        """Finishes the marker once the high watermark covers it."""
+        """Calls `finish` once the high watermark has passed the marker at `offset`, or with an error."""
         end_offset = offset + 1
         if replica.log.high_watermark >= end_offset:
             finish(replica.state.acknowledgement)

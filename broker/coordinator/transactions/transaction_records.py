@@ -53,7 +53,7 @@ def tombstone(transactional_id: str) -> CoordinatorRecord:
 
 
 def transaction_of(transactional_id: str, value: TransactionLogValue) -> Transaction:
-    """Makes a Transaction of a record. Raises DecodeError for a state that is never written."""
+    """Converts a `__transaction_state` record into a Transaction. Raises DecodeError for an unknown state."""
     try:
         state = TransactionState(value.transaction_status)
     except ValueError:

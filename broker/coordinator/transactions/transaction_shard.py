@@ -99,7 +99,7 @@ class ProducerReply(NamedTuple):
 
 
 class CheckedCommit(NamedTuple):
-    """The transaction as it was when its partitions were checked, and its first record in each."""
+    """A transaction as it was when its partitions were checked before a commit, with its first record in each."""
 
     transaction: Transaction
     starts: Sequence[OpenTransaction]
@@ -124,12 +124,15 @@ class TransactionShard:
         counters: TransactionCounters,
         refusals: RefusalTable,
     ) -> None:
-        """`transaction_version` returns the finalized level, and `coordinator_epoch` the leader epoch of this
-        partition."""
+        """Creates an empty shard.
+
+        `transaction_version` returns the finalized feature level, and `coordinator_epoch` this partition's leader
+        epoch.
+        """
         self.topic_partition = topic_partition
         self.transactions: dict[str, Transaction] = {}
         self.completing: dict[str, PendingMarkers] = {}
-        """Markers that are being written, or are written and not recorded as such yet."""
+        """The markers of each transactional id whose end is decided, but whose completion is not yet recorded."""
         self._ongoing: dict[str, None] = {}
         self._settings = settings
         self._timers = timers
@@ -142,8 +145,9 @@ class TransactionShard:
         self._counters = counters
         self._refusals = refusals
         self._announced: dict[int, tuple[object, Transaction]] = {}
-        """The transactions whose records the last operation has returned, by id() of the value. They are replayed next,
-        or never."""
+        """The transactions behind the last operation's records, by `id()` of the value, so replay need not rebuild
+        them.
+        """
 
     # ---- replay
 
@@ -183,7 +187,7 @@ class TransactionShard:
         return ()
 
     def hard_state(self) -> dict[str, CoordinatorRecord]:
-        """Returns everything that the log says, in a form that can be compared."""
+        """Returns all state that comes from the log, in a form that can be compared."""
         version = self._transaction_version()
         return {
             transactional_id: record_of(transaction, version)
@@ -273,7 +277,10 @@ class TransactionShard:
         client_version: int,
         now_ms: int,
     ) -> CoordinatorResult[ErrorCode]:
-        """The coordinator withholds the reply while the last completion is not synced."""
+        """Adds partitions to a transaction.
+
+        The coordinator delays the reply until the previous completion is synced.
+        """
         if self.recovery.is_pending(transactional_id):
             return CoordinatorResult(_BUSY, saw=())
         decision = add_partitions(self.transactions.get(transactional_id), producer, partitions, client_version, now_ms)
@@ -302,7 +309,10 @@ class TransactionShard:
         checked: CheckedCommit | None,
         now_ms: int,
     ) -> CoordinatorResult[ProducerReply | Transaction]:
-        """Replies with the transaction if its partitions have to be checked first."""
+        """Handles EndTxn.
+
+        If the partitions must be checked first, the reply is the transaction, and nothing is written.
+        """
         transaction = self.transactions.get(transactional_id)
         if self._is_busy(transactional_id):
             return CoordinatorResult(ProducerReply(_BUSY), saw=())
@@ -540,8 +550,11 @@ class TransactionShard:
 
 
 def _reply_from_memory(transactional_id: str, reply: T, errors: Iterable[ErrorCode]) -> CoordinatorResult[T]:
-    """A coordinator whose disk hangs, or that is cut off, does not hear of its successor. A producer's partitions are
-    added there, while it still sends EndTxn here. Kafka then responds with an error that stops the application."""
+    """Builds the result for a reply that writes no record, confirming leadership first if it has a fatal error.
+
+    A coordinator whose disk hangs, or that is cut off, does not hear of its successor. A producer's partitions are
+    added there, while it still sends EndTxn here. Kafka then responds with an error that stops the application.
+    """
     return CoordinatorResult(reply, saw=(transactional_id,), checks_leadership=not _NOT_FATAL.issuperset(errors))
 
 
@@ -550,6 +563,6 @@ def _completion_key(pending: PendingMarkers) -> TimerKey:
 
 
 def _slice(transactional_ids: deque[str]) -> Sequence[str]:
-    """Takes out as many ids as one loop iteration may deal with."""
+    """Removes and returns as many transactional ids from the queue as one loop iteration should handle."""
     count = min(len(transactional_ids), IDS_PER_SLICE)
     return [transactional_ids.popleft() for _ in range(count)]

@@ -34,8 +34,11 @@ class ProducerTransaction(NamedTuple):
 
 
 class VerificationResult(NamedTuple):
-    """`errors` are those of partitions that must not be appended to. `guards` are for partitions whose logs do not know
-    of the transaction yet."""
+    """The outcome of verifying a transaction before an append.
+
+    `errors` has the partitions that must not be appended to. `guards` has a guard for each partition whose log does not
+    know the transaction yet.
+    """
 
     errors: Mapping[TopicPartition, ErrorCode]
     guards: Mapping[TopicPartition, VerificationGuard]

@@ -40,7 +40,7 @@ _NOTHING_TO_VERIFY: Final = VerificationResult({}, {})
 
 @dataclass(eq=False, repr=False)
 class TransactionVerifier:
-    """Implements Verifier."""
+    """Checks with its coordinator that a transaction is open before its first append (implements Verifier)."""
 
     _replicas: ReplicaManager
     _coordinators: AddPartitionsToTxnManager
@@ -78,8 +78,10 @@ class TransactionVerifier:
     async def _begin(
         self, transaction: ProducerTransaction, sequences: Mapping[TopicPartition, int], operation: SupportedOperation
     ) -> _PendingVerifications:
-        """Begins the verifications. Where a write to a slow directory is in progress it waits for that, because the
-        write uses the state of producers."""
+        """Starts a verification in each partition's log.
+
+        It first waits for any write to a slow directory, because that write uses the producer state.
+        """
         begun = _PendingVerifications(transaction, operation)
         for partition, sequence in sequences.items():
             replica = self._replicas.find(*partition)
@@ -109,7 +111,10 @@ class TransactionVerifier:
         asks_again: bool,
         requested: tuple[_PendingVerifications, ResultOrFuture[Errors]] | None = None,
     ) -> VerificationResult:
-        """`requested` is the first question with its response, if it was asked already."""
+        """Asks the coordinator to verify the partitions. With `asks_again`, it retries on CONCURRENT_TRANSACTIONS.
+
+        `requested` is the first attempt with its response, if that was already sent.
+        """
         config = self._config()
         timeout_s = min(config.add_partitions_to_txn_retry_backoff_max_ms, config.request_timeout_ms) / 1000
         give_up_s = self._clock.monotonic() + timeout_s
@@ -154,5 +159,5 @@ class _PendingVerifications:
                 self.guards[partition] = guard
 
     def verified(self, errors: Errors = _NO_ERRORS) -> VerificationResult:
-        """`errors` are those that the coordinator gave for partitions with a guard."""
+        """Returns the verification's result, adding the `errors` that the coordinator reported."""
         return VerificationResult({**self.errors, **errors}, self.guards)

@@ -1,0 +1,1 @@
+"""Groups of the classic protocol (JoinGroup and SyncGroup). Start with `classic_group.py`."""

@@ -63,13 +63,15 @@ class ClassicGroup:
     current_state_timestamp_ms: int | None
     stored: GroupMetadataValue | None = None
     is_replayed: bool = False
-    """Whether the log knows the group, by a record of its own or by an offset."""
+    """Whether the log has a record for this group: either its own metadata or a committed offset."""
     state: GroupState = GroupState.EMPTY
     previous_state: GroupState = GroupState.DEAD
     generation_id: int = 0
     member_epochs: dict[str, int] = field(default_factory=dict)
-    """From a downgrade until the next generation: the generation that each member knows, which may be older than
-    the group's. Kafka rejects it, and the member loses its partitions and its open transaction."""
+    """The generation that each member knows after a downgrade from a consumer group, until the next rebalance.
+
+    It may be older than the group's. Kafka rejects it, and the member loses its partitions and its open transaction.
+    """
     protocol_type: str | None = None
     protocol_name: str | None = None
     leader_id: str | None = None
@@ -80,18 +82,18 @@ class ClassicGroup:
     """The number of members that support each protocol."""
     awaiting_join_count: int = 0
     pending_join_members: dict[str, None] = field(default_factory=dict)
-    """Ids that were given out with MEMBER_ID_REQUIRED and have not joined yet, in order."""
+    """The member ids that were issued with MEMBER_ID_REQUIRED and have not joined yet, in order."""
     waiting_joins: dict[int, tuple[JoinGroupRequest, JoinReply]] = field(default_factory=dict)
-    """The requests that wait for the members' protocols (waiting_joins.py)."""
+    """JoinGroup requests that are delayed until the members have sent all their protocols (waiting_joins.py)."""
     has_asked_for_protocols: bool = False
     pending_sync_members: dict[str, None] = field(default_factory=dict)
     assigned_generation: int = -1
-    """The generation whose assignment was last appended to the log, committed or not yet."""
+    """The generation whose assignment was last appended to the log, whether or not it is committed yet."""
     subscribed_topics: frozenset[str] | None = None
     """The topics that members use. None if they are not known: the members are no consumers, or the metadata of
     one of them cannot be read."""
     checked_sizes: dict[str, int] = field(default_factory=dict)
-    """The number of partitions of each subscribed topic that need no further rebalance (growth_rebalances.py)."""
+    """For each subscribed topic, the partition count that is known to need no rebalance (growth_rebalances.py)."""
     may_lack_leader: bool = False
     """Whether the leader of this generation may not know that it leads, so that nobody watches for new partitions."""
     has_new_member: bool = False
@@ -99,14 +101,19 @@ class ClassicGroup:
     awaits_resets: bool = False
     """Whether this join phase continues after the last join, until the members' offset resets have ended."""
     outdated_reason: str | None = None
-    """Why this generation's assignment is outdated. The rebalance begins once a returning member's id is committed."""
+    """Why the current assignment is outdated, if it is.
+
+    The rebalance begins once the new id of the returning static member is committed.
+    """
     last_rebalance: tuple[int, str] | None = None
     """The time and reason of the last rebalance on this coordinator, for diagnostics."""
 
     @classmethod
     def from_stored(cls, group_id: str, value: GroupMetadataValue) -> ClassicGroup:
-        """Builds the group that the log describes. A rebalance that was in progress is not part of it; the members
-        learn that from the responses to their next requests."""
+        """Rebuilds a group from its record in the log.
+
+        A rebalance that was in progress is lost. The members learn that from the responses to their next requests.
+        """
         group = cls(group_id, 0)
         group.stored = value
         group.is_replayed = True
@@ -168,10 +175,11 @@ class ClassicGroup:
 
     @property
     def is_rebalance_due(self) -> bool:
-        """Whether the group was recorded by a downgrade that left partitions unassigned.
+        """Whether the group needs a rebalance, because it was stored by a downgrade that left partitions unassigned.
 
         The record has no field for that, so it lacks its timestamp instead. Kafka records a stable group, and after a
-        failover those partitions have no consumer until the next member joins or leaves."""
+        failover those partitions have no consumer until the next member joins or leaves.
+        """
         return self.state is GroupState.STABLE and self.is_consumer_group and self.current_state_timestamp_ms is None
 
     def generation_of(self, member_id: str) -> int:
@@ -299,7 +307,7 @@ class ClassicGroup:
                 del self.supporters[name]
 
     def select_protocol(self) -> str:
-        """Returns the protocol that most members prefer, among those that all of them support."""
+        """Returns the protocol that most members prefer, among the protocols that all members support."""
         candidates = set(filter(self._is_common, self.supporters))
         votes: dict[str, int] = {}
         for member in self.members.values():
@@ -369,7 +377,7 @@ class ClassicGroup:
             before(JoinGroupResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS, member_id=member.member_id))
 
     def replace_static(self, group_instance_id: str, old_id: str, new_id: str) -> ClassicMember:
-        """Gives a static member another id. Requests under the old id that are still parked are fenced."""
+        """Replaces a static member's id. Pending requests under the old id fail with FENCED_INSTANCE_ID."""
         old = self.members[old_id]
         self.respond_to_join(
             old,
@@ -393,7 +401,7 @@ class ClassicGroup:
         return new
 
     def elect_joined_leader(self) -> bool:
-        """Keeps the leader if it has rejoined, else takes another member that has. False if no member has."""
+        """Makes sure that the leader is a member that has rejoined, choosing another if needed. False if none has."""
         leader = None if self.leader_id is None else self.members[self.leader_id]
         if leader is None:
             return False
@@ -419,7 +427,7 @@ class ClassicGroup:
     # ---- responses
 
     def join_response(self, member_id: str) -> JoinGroupResponse:
-        """The response to a member of the current generation. Only the leader is told of the other members."""
+        """Builds the JoinGroup response for the current generation. Only the leader's response lists the members."""
         members = []
         if self.is_leader(member_id):
             assert self.protocol_name is not None
@@ -457,7 +465,7 @@ class ClassicGroup:
             self.respond_to_sync(member, SyncGroupResponse(error_code=error))
 
     def fail_waiting_joins(self, error: ErrorCode, group_instance_id: str | None = None) -> None:
-        """Answers the waiting requests with an error: all of them, or those of one static member."""
+        """Fails the delayed JoinGroup requests: all of them, or only those with the given instance id."""
         for number, (request, reply) in list(self.waiting_joins.items()):
             if group_instance_id in (None, request.group_instance_id):
                 del self.waiting_joins[number]

@@ -40,7 +40,10 @@ class ClassicGroups:
         uncommitted: UncommittedPartitions,
         has_due_commits: Callable[[str], bool],
     ) -> None:
-        """`all_groups` has those of other kinds as well; `new_id` makes the random part of member ids."""
+        """Creates a shard's empty set of classic groups.
+
+        `all_groups` includes the groups of other types. `new_id` generates the random part of member ids.
+        """
         self.groups: dict[str, ClassicGroup] = {}
         self._settings = settings
         self._is_loaded = False
@@ -66,7 +69,7 @@ class ClassicGroups:
             self._open(group, timestamp_ms)
 
     def replay_simple(self, group_id: str) -> None:
-        """Learns that the group has an offset, and so exists."""
+        """Creates a group without members, unless it exists, because an offset of it is being replayed."""
         self._group_for_replay(group_id)
 
     def _group_for_replay(self, group_id: str) -> ClassicGroup:

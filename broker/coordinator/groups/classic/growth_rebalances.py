@@ -31,9 +31,9 @@ from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTi
 from protocol.ids import TopicPartition
 
 CHECK_INTERVAL_MS: Final = 5000
-"""Also the time that the other brokers have to learn of the new partitions before the group asks them."""
+"""How often a group with new partitions is checked. It also gives other brokers time to learn of them."""
 LEADER_WAIT_MS: Final = 330_000
-"""The default of `metadata.max.age.ms`, and time to rejoin."""
+"""How long a group's leader gets to notice new partitions: the default `metadata.max.age.ms` plus time to rejoin."""
 GROUPS_PER_SCAN: Final = 200
 SCAN_KEY: Final = ("scan-grown-topics",)
 
@@ -61,7 +61,10 @@ class GrowthRebalances:
         uncommitted: UncommittedPartitions,
         has_due_commits: Callable[[str], bool],
     ) -> None:
-        """`has_due_commits` says whether a group's commits at the start of new partitions have yet to be written."""
+        """Creates the watcher for one shard.
+
+        `has_due_commits` says whether a group's initial offsets for new partitions have yet to be written.
+        """
         self._groups = groups
         self._rebalances = rebalances
         self._topics = topics
@@ -109,7 +112,10 @@ class GrowthRebalances:
         return NOTHING
 
     def _check(self, group_id: str, now_ms: int) -> CoordinatorResult[None]:
-        """Ends the watch if all new partitions are assigned. Otherwise it waits, or starts the rebalance."""
+        """Checks a watched group, and stops watching if its new partitions are assigned.
+
+        Otherwise waits or rebalances.
+        """
         wait = self._waits.pop(group_id)
         group = wait.group
         if self._groups.get(group_id) is not group or group.is_empty:
@@ -135,9 +141,10 @@ class GrowthRebalances:
         return self._rebalances.prepare_rebalance(group, reason, now_ms)
 
     def _find_unassigned(self, group: ClassicGroup, assigned: Mapping[str, set[int]]) -> TopicPartition | None:
-        """Returns the first new partition without an owner.
+        """Returns the first new partition that no member owns.
 
-        One that a member still owned when it joined is between the two rounds of a cooperative rebalance."""
+        A partition that a member still owned when it joined is skipped: a cooperative rebalance is moving it.
+        """
         moving = owned_partitions(each.metadata(group.protocol_name or "") for each in group.members.values())
         for name, size in sorted(group.checked_sizes.items()):
             for index in range(size, self._topics.count_partitions(name)):
@@ -151,9 +158,12 @@ class GrowthRebalances:
     def _protect_positions(
         self, wait: _Wait, assigned: Mapping[str, set[int]], now_ms: int
     ) -> CoordinatorResult[None] | None:
-        """Commits the starts of empty partitions, or waits for the group's commits. Returns None when it may rebalance.
+        """Keeps a rebalance from resetting positions: commits the start of empty partitions, or waits for commits.
 
-        A group that has never committed gets no offsets, because it would return to them at every restart."""
+        Returns None once the group may rebalance.
+
+        A group that has never committed gets no offsets, because it would return to them at every restart.
+        """
         group, uncommitted = wait.group, self._uncommitted
         if group.protocol_name == COOPERATIVE_ASSIGNOR or not uncommitted.has_commits(group.group_id):
             return None

@@ -28,7 +28,7 @@ JoinReply: TypeAlias = Callable[[JoinGroupResponse], None]
 SyncReply: TypeAlias = Callable[[SyncGroupResponse], None]
 
 Protocols: TypeAlias = tuple[tuple[str, bytes], ...]
-"""(name, metadata) in the member's order of preference."""
+"""A member's protocols as (name, metadata) pairs, in its order of preference."""
 
 NO_ASSIGNMENT = b""
 
@@ -61,13 +61,16 @@ class ClassicMember:
     protocols: Protocols
     assignment: bytes = NO_ASSIGNMENT
     has_all_protocols: bool = True
-    """False for a member that was loaded from the log, which has only the group's protocol, until it rejoins."""
+    """Whether all of the member's protocols are known.
+
+    The log stores only the group's protocol, so this is false for a loaded member until it rejoins.
+    """
     awaiting_join: JoinReply | None = None
     awaiting_sync: SyncReply | None = None
     is_new: bool = False
 
     def renamed(self, member_id: str) -> ClassicMember:
-        """Returns the same member under another id. Parked requests stay with the old one."""
+        """Returns a copy of the member with a new id, without its pending JoinGroup and SyncGroup requests."""
         return ClassicMember(
             member_id,
             self.group_instance_id,
@@ -157,7 +160,7 @@ def subscribed_topics(metadata: Iterable[bytes | None]) -> frozenset[str] | None
 
 
 def owned_partitions(metadata: Iterable[bytes | None]) -> set[tuple[str, int]]:
-    """Returns the partitions that members owned when they joined. Only cooperative members keep any until then."""
+    """Returns the partitions that members still owned when they joined. Only cooperative members have any."""
     owned: set[tuple[str, int]] = set()
     for each in filter(None, metadata):
         with suppress(DecodeError):

@@ -56,7 +56,7 @@ SKIP_ASSIGNMENT_VERSION: Final = 9
 class Membership:
     _groups: dict[str, ClassicGroup]
     _all_groups: Groups
-    """Includes the groups of other types."""
+    """All groups of the shard, including the non-classic ones."""
     _rebalances: ClassicRebalancer
     _waiting: WaitingJoins
     _topics: TopicMetadataCache
@@ -109,9 +109,11 @@ class Membership:
         now_ms: int,
         replaced: Sequence[CoordinatorRecord],
     ) -> CoordinatorResult[None]:
-        """Makes a new group. It exists from its first record on, even if this member is refused, as in Kafka; if the
-        record cannot be written there is no group. `replaced` are tombstones of a group of another kind whose place it
-        takes."""
+        """Creates a group for its first JoinGroup.
+
+        As in Kafka, the group exists once its first record is written, even if this member is rejected. `replaced` are
+        the tombstones of a group of another type that it replaces.
+        """
         group = ClassicGroup(request.group_id, now_ms)
         self._groups[request.group_id] = group
         record = empty_group_record(group, self._settings.group_value_version)
@@ -256,8 +258,10 @@ class Membership:
         reply: JoinReply,
         now_ms: int,
     ) -> CoordinatorResult[None]:
-        """A static member has restarted and comes without its member id. It takes its old place under a new id. No
-        other member notices that, unless the assignment is outdated."""
+        """Handles the JoinGroup of a restarted static member, which takes its old place under a new member id.
+
+        No other member notices that, unless the assignment is outdated.
+        """
         leader_before = group.leader_id
         member = group.replace_static(instance_id, old_id, new_id)
         before, settings = member.settings, _settings_of(client, request)
@@ -380,7 +384,7 @@ class Membership:
     # ---- Heartbeat
 
     def heartbeat(self, request: HeartbeatRequest, now_ms: int) -> CoordinatorResult[HeartbeatResponse]:
-        """Answers at once, without waiting for anything to be committed."""
+        """Handles a Heartbeat. The response is immediate, and waits for no commit."""
         group = self._groups.get(request.group_id)
         if group is None:
             raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID)
@@ -394,7 +398,7 @@ class Membership:
     # ---- LeaveGroup
 
     def leave(self, request: LeaveGroupRequest, now_ms: int) -> CoordinatorResult[LeaveGroupResponse]:
-        """Removes members. `request` has the form of version 3 and later, with a list of them."""
+        """Handles a LeaveGroup. `request` must be in the form of version 3 and later, with a list of members."""
         group = self._groups.get(request.group_id)
         members = [
             LeaveGroupResponse.MemberResponse(
@@ -455,8 +459,10 @@ def _is_compatible(group: ClassicGroup, sender: ClassicMember | None, request: J
 
 
 def _when_committed(group: ClassicGroup, reply: Callable[[ErrorCode], None]) -> CoordinatorResult[None]:
-    """Replies once the generation that the group was found in is committed. After a failover it may not be yet: if this
-    coordinator failed too, another one would give the same generation to other members. Kafka replies at once."""
+    """Replies once the group's current generation is committed to the log, whereas Kafka replies at once.
+
+    After a failover it may not be yet. If this coordinator failed too, the next could reuse the generation number.
+    """
     return CoordinatorResult(None, saw=(group.group_id,), on_done=lambda error, _: reply(append_error(error)))
 
 
@@ -495,7 +501,7 @@ def _protocols(request: JoinGroupRequest) -> Protocols:
 
 
 def _rebalance_timeout_ms(client: ClientInfo, request: JoinGroupRequest) -> int:
-    """Version 0 of the request has one timeout for sessions and rebalances."""
+    """Returns a JoinGroup's rebalance timeout. In version 0, the session timeout serves as that."""
     return request.session_timeout_ms if client.api_version == 0 else request.rebalance_timeout_ms
 
 

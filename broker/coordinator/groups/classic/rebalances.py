@@ -34,8 +34,11 @@ RECORD_RETRY_MS: Final = 10_000
 REASON_MAX: Final = 500
 """The maximum stored length of a rebalance reason, part of which comes from clients."""
 RESET_WAIT_MS: Final = 3000
-"""Twice the time that librdkafka needs to repeat an offset reset at an Apache Kafka leader: two fetches and a backoff,
-of 500 ms each."""
+"""How long a join phase is extended so that the members' offset resets can finish.
+
+It is twice the time that librdkafka needs to repeat a reset at an Apache Kafka leader: two fetches and a backoff, of
+500 ms each.
+"""
 
 
 @dataclass(eq=False, repr=False)
@@ -111,7 +114,7 @@ class ClassicRebalancer:
         return self._complete_join_if_all_joined(group, now_ms)
 
     def cancel_phase_timers(self, group_id: str) -> None:
-        """Otherwise the timers of an upgraded group would end a phase of the group that a downgrade creates."""
+        """Cancels a group's join and sync timers, so that they cannot fire after an upgrade and a later downgrade."""
         self._timers.cancel(_join_key(group_id))
         self._timers.cancel(_sync_key(group_id))
 
@@ -123,11 +126,12 @@ class ClassicRebalancer:
         return self.maybe_complete_join(group, now_ms)
 
     def reload_offsets(self, group: ClassicGroup, reason: str, now_ms: int) -> CoordinatorResult[None]:
-        """Makes members with invalid positions read the committed offsets again.
+        """Starts a rebalance so that members with invalid positions read the committed offsets again.
 
         They may be resetting those positions just now. librdkafka repeats a reset that a rebalance has interrupted, and
         would skip to the end if it had its partitions back by then. So the join phase outlasts the resets, unless a
-        partition has no committed offset: it would start at the end, and miss the records of that time."""
+        partition has no committed offset: it would start at the end, and miss the records of that time.
+        """
         group.awaits_resets = True
         return self.prepare_rebalance(group, reason, now_ms)
 
@@ -213,8 +217,10 @@ class ClassicRebalancer:
             logger.info("group %s: %s have not rejoined and are removed", group.group_id, ", ".join(absent))
 
     def _record_empty(self, group: ClassicGroup) -> CoordinatorResult[None]:
-        """Records that the group is empty, and since when: its offsets expire by that. Until it is recorded, a failover
-        would bring the generation before back, whose members have to time out."""
+        """Stores that the group is empty and since when, which determines when its offsets expire.
+
+        Until that is stored, a failover would bring back the previous generation, whose members would have to time out.
+        """
         generation_id = group.generation_id
         logger.info("group %s: generation %d is empty", group.group_id, generation_id)
 

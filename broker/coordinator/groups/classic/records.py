@@ -57,8 +57,7 @@ def replacement_record(group: ClassicGroup, version: int) -> CoordinatorRecord:
 
 
 def renaming_record(group: ClassicGroup, member: ClassicMember, version: int) -> CoordinatorRecord | None:
-    """Makes the last stored generation's record again, with the new id of a static member. Returns None if that
-    generation does not have the member's instance id."""
+    """Returns the stored group record with a static member's id replaced; None if the record lacks that member."""
     stored, instance_id = group.stored, member.group_instance_id
     if stored is None or instance_id is None:
         return None

@@ -87,7 +87,7 @@ class ClassicRequests:
         )
 
     def leave(self, request: LeaveGroupRequest) -> ResultOrFuture[LeaveGroupResponse]:
-        """Request and response have the form of version 3 and later, with a list of members."""
+        """Handles a LeaveGroup. Request and response are in the form of version 3 and later, with a list of members."""
         refusal = self._shards.refusal(request.group_id)
         if refusal:
             return LeaveGroupResponse(error_code=refusal)

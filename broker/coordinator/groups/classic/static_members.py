@@ -18,7 +18,10 @@ from broker.metadata.image import TopicsImage
 def find_outdated_assignment(
     group: ClassicGroup, member: ClassicMember, protocols: Protocols, image: TopicsImage
 ) -> str | None:
-    """Returns the reason for a rebalance, if there is one. `member` is as stored, and returns with `protocols`."""
+    """Returns why the group must rebalance when a static member returns, or None if it need not.
+
+    `member` is the stored member, and `protocols` are from its new JoinGroup.
+    """
     if not group.is_consumer_group or group.protocol_name is None:
         return None
     topics = subscribed_topics([next((data for name, data in protocols if name == group.protocol_name), None)])

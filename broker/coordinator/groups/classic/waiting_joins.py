@@ -23,7 +23,7 @@ WAITING_PER_GROUP_MAX: Final = 100
 
 
 class WaitingJoins:
-    """Parks such requests, and repeats them while the group's join phase waits for them."""
+    """Delays JoinGroup requests whose compatibility is unknown, and retries them during the join phase."""
 
     def __init__(self, rebalances: ClassicRebalancer, timers: ShardTimers) -> None:
         self._rebalances = rebalances

@@ -144,8 +144,10 @@ class ClassicMembers:
     def _downgrade(
         self, group: ConsumerGroup, change: MemberUpdate, others: list[ConsumerMember], reply: JoinReply, now_ms: int
     ) -> CoordinatorResult[None]:
-        """The last member of the consumer protocol was static, and is back with the classic protocol. If all members
-        have their target assignment, the group needs no rebalance."""
+        """Converts the group to a classic one, because its last new-protocol member has returned as a classic member.
+
+        That member is static. If all members have their target assignment, the group needs no rebalance.
+        """
         assert change.present is not None
         is_stable = not (change.has_new_topics or change.has_new_pattern or self._is_assignment_stale(group)) and all(
             each.is_reconciled_to(group.epoch) for each in others
@@ -168,7 +170,10 @@ class ClassicMembers:
     def _member(
         self, group: ConsumerGroup, member_id: str, request: JoinGroupRequest, new: list[CoordinatorRecord]
     ) -> tuple[ConsumerMember, ConsumerMember | None]:
-        """Returns the member as it was before this request, and as the group has it, which is None for a new one."""
+        """Finds or creates the sender of a JoinGroup.
+
+        Returns its state before this request, and the member that the group has stored for it (None if it is new).
+        """
         instance_id = request.group_instance_id
         holder = None if instance_id is None else group.static_member(instance_id)
         if instance_id is None or (holder is None and not request.member_id):

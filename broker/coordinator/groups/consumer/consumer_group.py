@@ -47,7 +47,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         self._settings = settings
         self._all_topics = topics
         self.owners: dict[Uuid, dict[int, str]] = {}
-        """The member that has a partition, or has not given it up yet."""
+        """The id of the member that owns each partition, including partitions that it has yet to revoke."""
         self.patterns: dict[str, ResolvedPattern] = {}
         self.pattern_subscribers = ReferenceCounts()
         self.assignors = ReferenceCounts()
@@ -57,11 +57,14 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         self.with_all_protocols: set[str] = set()
         """The classic members whose protocols this coordinator has seen in a JoinGroup. Not stored."""
         self.asks_for_protocols = False
-        """Whether the classic members that may have more protocols than are stored must rejoin. Not stored."""
+        """Whether classic members must rejoin, so that the coordinator learns all their protocols. Not stored."""
         self.has_partition_metadata = False
-        """Whether there is a record of the topics, as Apache Kafka before 4.1 has written it."""
+        """Whether the log has a partition metadata record for this group, as Apache Kafka before 4.1 wrote."""
         self.resetting_until_ms: dict[str, int] = {}
-        """Until when members may be resetting their positions in deleted topics (stale_commits.py). Not stored."""
+        """For each deleted topic, until when members may be resetting their positions (stale_commits.py).
+
+        Not stored.
+        """
 
     # ---- records
 
@@ -160,7 +163,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         return _most_wanted(self.assignors, default)
 
     def preferred_assignor_after(self, before: ConsumerMember | None, after: ConsumerMember, default: str) -> str:
-        """Returns the assignor that most members ask for once one of them has changed, or has joined."""
+        """Returns the assignor that most members would prefer after one member joins or changes."""
         before = before or _NO_OWNERS
         if before.assignor == after.assignor:
             return self.preferred_assignor(default)
@@ -170,8 +173,10 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         return _most_wanted(wanted, default)
 
     def topics_after(self, gone: Collection[ConsumerMember], come: ConsumerMember | None = None) -> frozenset[str]:
-        """Returns the names of all topics in use once some members have gone and one has come. A member that changes
-        is both."""
+        """Returns the topics that the group would subscribe to after `gone` have left and `come` has joined.
+
+        To describe a member that changes, pass its old state in `gone` and its new state as `come`.
+        """
         if come is not None and _is_same_subscription(gone, come, self):
             return self.topics
         names, patterns = ReferenceCounts(self.subscribers), ReferenceCounts(self.pattern_subscribers)
@@ -195,8 +200,11 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         return back
 
     def described(self) -> DescribeGroupsResponse.DescribedGroup | None:
-        """Kafka describes a consumer group only through ConsumerGroupDescribe, so tools show no group where that API is
-        disabled. Here DescribeGroups describes it too."""
+        """Returns the group's DescribeGroups entry if the consumer protocol is disabled, otherwise None.
+
+        Kafka describes a consumer group only through ConsumerGroupDescribe, so tools would show no group without that
+        API.
+        """
         if self._settings.serves_consumer_protocol():
             return None
         return DescribeGroupsResponse.DescribedGroup(
@@ -237,8 +245,7 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
 
 
 def _is_same_subscription(gone: Collection[ConsumerMember], come: ConsumerMember, group: ConsumerGroup) -> bool:
-    """Whether the joining and leaving members leave the subscribed topics unchanged, because their subscriptions are
-    equal."""
+    """Whether the subscribed topics are sure to stay the same when `gone` leave and `come` joins."""
     if not gone:
         return not come.pattern and come.topics <= group.subscribers.keys()
     return all((member.topics, member.pattern) == (come.topics, come.pattern) for member in gone)

@@ -53,7 +53,10 @@ class ConsumerGroups(ModernGroups[ConsumerGroup, DescribedGroup]):
         counters: GroupCounters,
         withhold: WithholdPartitions,
     ) -> None:
-        """`member_epochs` is that of `ClassicGroups`. `new_id` makes member ids."""
+        """Creates a shard's empty set of consumer groups.
+
+        `member_epochs` is shared with `ClassicGroups`, for downgrades. `new_id` generates member ids.
+        """
         super().__init__(all_groups)
         self._topics = topics
         self._settings = settings
@@ -116,7 +119,7 @@ def _describe_member(
 def _assignment(
     topics: TopicMetadataCache, *assigned: Mapping[Uuid, Collection[int]]
 ) -> ConsumerGroupDescribeResponse.Assignment:
-    """Returns the partitions of those topics that exist."""
+    """Builds an assignment for ConsumerGroupDescribe, leaving out deleted topics."""
     listed = []
     for topic_id in sorted({topic_id for each in assigned for topic_id in each}):
         name = topics.name_of(topic_id)

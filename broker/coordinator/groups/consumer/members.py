@@ -1,4 +1,4 @@
-"""A member of a consumer group. It may use the classic protocol, in a group that changes from one to the other.
+"""A member of a consumer group. While the group migrates between protocols, it may use the classic protocol.
 
 Counterpart: ConsumerGroupMember.
 """
@@ -27,10 +27,10 @@ class ClassicMemberMetadata(NamedTuple):
 
 class ConsumerMember(ModernMember, frozen=True, kw_only=True):
     pattern: str = ""
-    """The regular expression that it subscribes to, or nothing."""
+    """The regular expression that the member subscribes to; empty if none."""
     assignor: str | None = None
     revoking: OwnedPartitions = msgspec.field(default_factory=dict)
-    """The partitions pending revocation, which it may still use."""
+    """The partitions pending revocation, which the member may still use."""
     classic: ClassicMemberMetadata | None = None
 
     @property
@@ -46,6 +46,6 @@ class ConsumerMember(ModernMember, frozen=True, kw_only=True):
         return () if self.classic is None else tuple(name for name, _ in self.classic.protocols)
 
     def owned_since(self, topic_id: Uuid, partition: int) -> int | None:
-        """Returns the epoch in which it got a partition, or None if it does not have it."""
+        """Returns the epoch in which the member was assigned a partition, or None if it does not own it."""
         epoch = self.assigned.get(topic_id, _NONE).get(partition)
         return self.revoking.get(topic_id, _NONE).get(partition) if epoch is None else epoch

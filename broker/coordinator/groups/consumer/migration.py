@@ -33,7 +33,7 @@ from protocol.versioned import decode_versioned, encode_versioned
 BUILT_IN_ASSIGNORS: Final = frozenset({"range", "roundrobin", "sticky", "cooperative-sticky"})
 """The assignors that work without the user data of their assignments, which an upgrade drops."""
 OUTDATED_HASH: Final = 0
-"""Differs from the hash of any existing topics, so the group gets a new epoch and a new assignment."""
+"""A metadata hash that matches no real topics, which forces a new group epoch and a new assignment."""
 
 # ---- from classic to consumer
 
@@ -124,7 +124,7 @@ def _cannot_upgrade(group: ClassicGroup, reason: str) -> ApiError:
 
 
 def records_of(group: ConsumerGroup) -> list[CoordinatorRecord]:
-    """Returns the records that make the whole group."""
+    """Returns the records that store a whole consumer group."""
     group_id, members = group.group_id, group.members.values()
     return [
         *(records.member_record(group_id, member) for member in members),
@@ -139,7 +139,7 @@ def records_of(group: ConsumerGroup) -> list[CoordinatorRecord]:
 
 
 def may_downgrade(members: Collection[ConsumerMember], settings: GroupSettings) -> bool:
-    """Whether a group with these members becomes a classic group."""
+    """Whether a consumer group with only these members should be converted to a classic group."""
     is_classic = all(member.classic is not None for member in members)
     return is_classic and settings.may_downgrade and 0 < len(members) <= settings.group_size_max
 
@@ -204,7 +204,7 @@ def reported_by(
 def assignment_for(
     member: ConsumerMember, partitions: Mapping[Uuid, Iterable[int]], topics: TopicMetadataCache
 ) -> bytes:
-    """Returns partitions in the form that a classic member reads, in the version of its own subscription."""
+    """Encodes partitions as a classic member's assignment, in the same version as its subscription."""
     assert member.classic is not None
     _, version = decode_versioned(ConsumerProtocolSubscription, member.classic.protocols[0][1], allow_newer=True)
     named = {topics.name_of(topic_id): sorted(of_topic) for topic_id, of_topic in partitions.items()}

@@ -27,11 +27,11 @@ from protocol.patterns.syntax import PatternError
 logger = logging.getLogger(__name__)
 
 Hidden: TypeAlias = Callable[[Iterable[str]], frozenset[str]]
-"""Returns the topics that the sender of a request may not see."""
+"""A function that returns which of the given topics the sender of a request may not describe."""
 
 MATCHES_PER_SLICE: Final = 200
 REFRESH_MIN_MS: Final = 10_000
-"""The least time between two searches for topics that were created."""
+"""The minimum time between two pattern searches that are triggered by topic creation."""
 
 
 class PatternSearches:
@@ -61,7 +61,7 @@ class PatternSearches:
                 ) from error
 
     def begin_if_due(self, group: ConsumerGroup, pattern: str, hidden: Hidden, now_ms: int) -> None:
-        """Begins a search if the group needs one. `pattern` is that of the member whose request is being answered."""
+        """Starts matching the group's patterns against all topics, if that is due. `pattern` is the requester's."""
         group_id = group.group_id
         is_needed = bool(pattern or group.pattern_subscribers) and group_id not in self._running
         if is_needed and ((pattern and pattern not in group.patterns) or self._is_due(group, now_ms)):
@@ -116,7 +116,7 @@ class PatternSearches:
 
 
 class _Search:
-    """One scan of all topics."""
+    """One incremental scan that matches all topic names against a group's patterns."""
 
     def __init__(self, texts: Iterable[str], names: Iterable[str], metadata_offset: int) -> None:
         self.metadata_offset = metadata_offset

@@ -24,17 +24,17 @@ from protocol.coordinator.serde import CoordinatorRecord
 from protocol.ids import Uuid
 
 WithholdPartitions: TypeAlias = Callable[[ConsumerGroup, ConsumerMember, int], Partitions]
-"""Returns the partitions that a member must not get yet at this time, even if they are free."""
+"""A function that returns the partitions that a member must not be assigned yet, even if they are free."""
 
 
 class MemberUpdate(NamedTuple):
     """A member before and after the changes in its request."""
 
     before: ConsumerMember
-    """Blank for a new member. For a member that replaces another under a new id, it has all of the old one's state."""
+    """The member before the request: blank if it is new, or the old member's state if it replaces one."""
     after: ConsumerMember
     present: ConsumerMember | None
-    """The member, or the one whose place it takes, as the group has it. None for a new one."""
+    """The member that the group has stored for the sender, possibly under an old id. None for a new member."""
 
     @property
     def has_new_topics(self) -> bool:
@@ -54,7 +54,7 @@ class ConsumerRebalancer:
         counters: GroupCounters,
         withhold: WithholdPartitions,
     ) -> None:
-        """The first of the `assignors` is for groups whose members ask for none."""
+        """Creates a rebalancer. The first of `assignors` is the default for groups whose members name none."""
         self.assignors = assignors
         self.default_assignor: Final = next(iter(assignors))
         self._topics = topics
@@ -65,7 +65,7 @@ class ConsumerRebalancer:
     def reconcile_member(
         self, group: ConsumerGroup, change: MemberUpdate, reported: Reported, now_ms: int, new: list[CoordinatorRecord]
     ) -> ConsumerMember:
-        """Returns the member in its next state. The records of all that has changed go to `new`."""
+        """Moves a member towards its target assignment, and returns its next state. Appends the records to `new`."""
         before, after, present = change
         if present is before and after == before and self.is_up_to_date(group, after):
             return after
@@ -100,8 +100,10 @@ class ConsumerRebalancer:
         )
 
     def _next_epoch(self, group: ConsumerGroup, change: MemberUpdate, now_ms: int, new: list[CoordinatorRecord]) -> int:
-        """Begins the next epoch if the subscriptions, the wanted assignor or the topics have changed. For a pattern
-        whose topics are not known yet, that is done once they are."""
+        """Returns the group epoch, bumping it if the subscriptions, the preferred assignor or the topics changed.
+
+        For a new pattern, the bump happens later, once its topics are resolved.
+        """
         present, after = change.present, change.after
         names = group.topics_after(() if present is None else (present,), after)
         metadata_hash = group.hash_of(names, self._topics)
@@ -150,10 +152,11 @@ def _why(change: MemberUpdate) -> str:
 def target_assignment(
     group: ConsumerGroup, updated: ConsumerMember, assignor: Assignor, topics: TopicMetadataCache
 ) -> dict[str, Partitions]:
-    """Returns the partitions of all members, with one of them in its next state. Members without any are in it, too.
+    """Computes the target assignment of every member, using `updated` in place of that member's old state.
 
     The assignor sees the newest member first; Kafka has the order of a hash table. `uniform` gives spare partitions to
-    the last ones. In a rolling restart the oldest members leave next, so successors need not wait for a revocation."""
+    the last ones. In a rolling restart the oldest members leave next, so successors need not wait for a revocation.
+    """
     members = dict(group.members)
     previous_id = None if updated.instance_id is None else group.static_members.get(updated.instance_id)
     assigned = group.target.get(previous_id or updated.member_id, NOTHING_ASSIGNED)
@@ -176,7 +179,7 @@ def target_assignment(
 
 
 class _Subscriptions:
-    """The topics that members subscribe to, by id. Most members of a group have the same."""
+    """Resolves members' subscriptions to topic ids, with a cache because most members subscribe alike."""
 
     def __init__(self, group: ConsumerGroup, topics: TopicMetadataCache) -> None:
         self._group = group

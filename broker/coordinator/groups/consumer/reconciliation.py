@@ -37,7 +37,7 @@ def reconcile(
     has_new_subscription: bool,
     withheld: Partitions = NOTHING_ASSIGNED,
 ) -> ConsumerMember:
-    """Returns the next state of a member, or the same one if it cannot continue.
+    """Moves a member one step towards its target assignment. Returns it unchanged if it has to wait.
 
     `subscribed` returns the ids of its topics. Nothing else is assigned, even if the target assignment is older than
     the subscription. `owners` has the member that has each partition. It waits for `withheld` partitions as for
@@ -94,8 +94,7 @@ def _next(
 
 
 def _without_unsubscribed(member: ConsumerMember, reported: Reported, subscribed: Collection[Uuid]) -> ConsumerMember:
-    """Returns the member without the partitions of topics that it does not subscribe to any more. It does not wait for
-    the next target assignment to give them up."""
+    """Takes away a member's partitions in topics that it no longer subscribes to, without waiting for a new target."""
     kept, given_up = _split(member.assigned, lambda topic_id, _: topic_id in subscribed)
     if not given_up:
         return member
@@ -111,7 +110,7 @@ def _without_unsubscribed(member: ConsumerMember, reported: Reported, subscribed
 def _split(
     owned: OwnedPartitions, is_kept: Callable[[Uuid, int], bool]
 ) -> tuple[dict[Uuid, dict[int, int]], dict[Uuid, dict[int, int]]]:
-    """Returns the kept partitions, and the rest."""
+    """Splits owned partitions into those that `is_kept` accepts and the rest."""
     kept: dict[Uuid, dict[int, int]] = {}
     rest: dict[Uuid, dict[int, int]] = {}
     for topic_id, partitions in owned.items():

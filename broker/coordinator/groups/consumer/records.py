@@ -70,7 +70,7 @@ def pattern_tombstone(group_id: str, pattern: str) -> CoordinatorRecord:
 
 
 def partition_metadata_tombstone(group_id: str) -> CoordinatorRecord:
-    """Removes what Apache Kafka before 4.1 has recorded of the topics."""
+    """Returns a tombstone for the partition metadata record that Apache Kafka before 4.1 wrote."""
     return _record(ConsumerGroupPartitionMetadataKey(group_id=group_id))
 
 
@@ -171,7 +171,7 @@ def with_metadata(member: ConsumerMember, value: ConsumerGroupMemberMetadataValu
 
 
 def with_assignment(member: ConsumerMember, value: ConsumerGroupCurrentMemberAssignmentValue | None) -> ConsumerMember:
-    """Returns the member with a recorded assignment. A tombstone of it comes before that of the member."""
+    """Returns the member updated from its current assignment record. None is a tombstone, which clears it."""
     if value is None:
         return replace(member, epoch=LEAVING_EPOCH, previous_epoch=LEAVING_EPOCH, assigned={}, revoking={})
     return replace(
@@ -185,7 +185,7 @@ def with_assignment(member: ConsumerMember, value: ConsumerGroupCurrentMemberAss
 
 
 def _owned_partitions(listed: Iterable[Any], member_epoch: int) -> OwnedPartitions:
-    """Before Apache Kafka 4.3 partitions were recorded without the epochs in which they were assigned."""
+    """Reads a record's partitions with their assignment epochs. Before Kafka 4.3, the member epoch stands in."""
     owned = {}
     for each in listed:
         epochs = each.assignment_epochs

@@ -18,7 +18,7 @@ from protocol.messages.consumer_group_describe import ConsumerGroupDescribeRespo
 from protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse
 
 MEMBER_ID_VERSION: Final = 1
-"""From this version on clients make their member ids themselves."""
+"""The first version of ConsumerGroupHeartbeat in which clients generate their own member ids."""
 
 DescribedGroup = ConsumerGroupDescribeResponse.DescribedGroup
 
@@ -30,7 +30,7 @@ class ConsumerRequests:
     def heartbeat(
         self, client: ClientInfo, request: ConsumerGroupHeartbeatRequest, hidden: Hidden
     ) -> ResultOrFuture[ConsumerGroupHeartbeatResponse]:
-        """`hidden` returns the given topics that the sender is not authorized to see."""
+        """Handles a ConsumerGroupHeartbeat. `hidden` returns which of some topics the sender may not describe."""
         if not self._shards.is_active:
             return ConsumerGroupHeartbeatResponse(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE)
         try:

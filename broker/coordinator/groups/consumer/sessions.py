@@ -44,7 +44,10 @@ class ConsumerSessions(MemberSessions[ConsumerGroup, ConsumerMember]):
         super().__init__(groups, topics, settings, timers)
         self._member_epochs = member_epochs
         self._joining: set[tuple[str, str]] = set()
-        """The groups and ids of members that were told to join. Being told again does not give them more time."""
+        """The (group id, member id) of each classic member that was told to rejoin.
+
+        Repeating that gives no more time.
+        """
 
     def _session_timeout_ms(self, group_id: str, member: ConsumerMember) -> int:
         return (member.classic or self._settings.timings(group_id)).session_timeout_ms
@@ -56,14 +59,14 @@ class ConsumerSessions(MemberSessions[ConsumerGroup, ConsumerMember]):
             self._cancel(group_id, member.member_id, REVOCATION)
 
     def await_join(self, group_id: str, member: ConsumerMember) -> None:
-        """Gives a classic member, which is told to join, time to do so."""
+        """Starts the deadline for a classic member's JoinGroup, unless it is already running."""
         if (group_id, member.member_id) not in self._joining:
             self._joining.add((group_id, member.member_id))
             timeout_ms = member.rebalance_timeout_ms
             self._set_deadline(_JOIN, group_id, member.member_id, timeout_ms, "has not joined in time")
 
     def await_sync(self, group_id: str, member: ConsumerMember) -> None:
-        """Gives a classic member, which has joined, time to ask for its partitions."""
+        """Starts the deadline for a classic member's SyncGroup, after it has joined."""
         self._joining.discard((group_id, member.member_id))
         self._cancel(group_id, member.member_id, _JOIN)
         self._set_deadline(_SYNC, group_id, member.member_id, member.rebalance_timeout_ms, "sent no SyncGroup")

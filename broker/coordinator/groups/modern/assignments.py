@@ -17,7 +17,7 @@ OwnedPartitions: TypeAlias = Mapping[Uuid, Mapping[int, int]]
 
 
 class TopicPartitions(Protocol):
-    """The partitions of a topic, as requests and records list them."""
+    """A topic id with partition numbers, as they appear in requests and records."""
 
     topic_id: Uuid
     partitions: list[int]
@@ -28,7 +28,7 @@ def partitions_of(listed: Iterable[TopicPartitions]) -> Partitions:
 
 
 def listed_as(kind: Callable[..., T], partitions: Mapping[Uuid, Collection[int]]) -> list[T]:
-    """Returns partitions in the class that a record or a message has for them. Equal ones make equal lists."""
+    """Converts partitions into a sorted list of `kind` structs, one per topic, for a record or message."""
     return [kind(topic_id=topic_id, partitions=sorted(partitions[topic_id])) for topic_id in sorted(partitions)]
 
 

@@ -23,7 +23,7 @@ class CommittingGroup(GroupWithEpochs[E, T]):
     # ---- members
 
     def _note_instance_id(self, before: E | None, after: E | None) -> None:
-        """Follows a member that comes, changes or goes."""
+        """Updates `static_members` when a member is added, changed or removed."""
         if before is not None and self.static_members.get(before.instance_id or "") == before.member_id:
             del self.static_members[before.instance_id or ""]
         if after is not None and after.instance_id is not None:
@@ -34,8 +34,10 @@ class CommittingGroup(GroupWithEpochs[E, T]):
         return None if member_id is None else self.members[member_id]
 
     def checked_member(self, member_id: str, instance_id: str | None, *, is_administrator: bool = False) -> E:
-        """Returns the member, which has to hold the instance id if one is given. An administrator need not know the
-        member id that belongs to it."""
+        """Looks up a member by its id and instance id, and raises ApiError if it is unknown or fenced.
+
+        An administrator may give only the instance id.
+        """
         if instance_id is None:
             return self.member(member_id)
         member = self.static_member(instance_id)
@@ -48,7 +50,7 @@ class CommittingGroup(GroupWithEpochs[E, T]):
         return member
 
     def check_max_size(self, member_id: str, instance_id: str | None, size_max: int) -> None:
-        """Refuses a new member that would be one too many."""
+        """Raises GROUP_MAX_SIZE_REACHED if the member is new and the group is full."""
         is_known = member_id in self.members or instance_id in self.static_members
         if not is_known and len(self.members) >= size_max:
             raise ApiError(
@@ -62,9 +64,11 @@ class CommittingGroup(GroupWithEpochs[E, T]):
         return True
 
     def retained_since_ms(self, commit_timestamp_ms: int) -> int:
-        """As in a classic group, retention starts when the group becomes empty, which is when its last epoch record was
-        written. Kafka uses only the offset's age, so the offsets of idle topics could expire before the applications
-        are back."""
+        """Returns when an offset's retention began: at its commit, or when the group became empty if that was later.
+
+        Classic groups do the same. Kafka uses only the offset's age, so the offsets of idle topics could expire before
+        the applications are back.
+        """
         return max(commit_timestamp_ms, self.recorded_ms) if self.is_empty else commit_timestamp_ms
 
     def check_delete_offsets(self) -> None:
@@ -84,8 +88,11 @@ class CommittingGroup(GroupWithEpochs[E, T]):
         self._check_epoch_of_commit(self.member(member.member_id), member.epoch, partitions)
 
     def _check_epoch_of_commit(self, member: E, epoch: int, partitions: Iterable[TopicPartition]) -> None:
-        """Refuses an epoch that is not the member's own. An older one is good for partitions that the member has had
-        since then: it may not have heard of its new epoch yet."""
+        """Raises ApiError if a commit's member epoch is stale.
+
+        An older epoch is accepted for partitions that the member has owned since then, as it may not know its new one
+        yet.
+        """
         if epoch == member.epoch:
             return
         if epoch < member.epoch and all(self._has_had(member, epoch, each) for each in partitions):
@@ -106,5 +113,5 @@ class CommittingGroup(GroupWithEpochs[E, T]):
         return False
 
     def _has_had(self, member: E, epoch: int, partition: TopicPartition) -> bool:
-        """Whether the member has had the partition ever since that epoch."""
+        """Whether the member has owned the partition continuously since `epoch`."""
         raise NotImplementedError

@@ -1,5 +1,4 @@
-"""The common base of members in consumer, share and streams groups. A member is an immutable value; records make the
-next.
+"""The common base of members in consumer, share and streams groups. Members are immutable: records replace them.
 
     STABLE                 The member has the full assignment of its epoch.
     UNREVOKED_PARTITIONS   It stays in its epoch until it has given up some partitions.
@@ -18,10 +17,10 @@ import msgspec
 from broker.coordinator.groups.modern.assignments import OwnedPartitions
 
 JOINING_EPOCH: Final = 0
-"""A member that joins, or that was fenced and comes back, has this epoch."""
+"""The member epoch with which a member joins, or rejoins after being fenced."""
 LEAVING_EPOCH: Final = -1
 STATIC_LEAVING_EPOCH: Final = -2
-"""A static member that leaves with this epoch is to come back, and keeps its partitions until its session ends."""
+"""The epoch with which a static member leaves temporarily. It keeps its partitions until its session ends."""
 
 
 class MemberState(IntEnum):
@@ -52,8 +51,8 @@ class MemberWithEpoch(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ModernMember(MemberWithEpoch, frozen=True, kw_only=True):
-    """A member that subscribes to topics. One of a streams group has tasks instead."""
+    """A member that subscribes to topics and is assigned partitions, unlike a streams member, which gets tasks."""
 
     topics: frozenset[str] = frozenset()
-    """The names that it subscribes to."""
+    """The names of the topics that the member subscribes to."""
     assigned: OwnedPartitions = {}

@@ -48,15 +48,18 @@ class ReferenceCounts(dict[str, int]):
 
 
 class GroupWithEpochs(Generic[E, T]):
-    """`E` is the type of the members, and `T` that of one member's target assignment."""
+    """The base class of consumer, share and streams groups: their epochs, members and target assignment.
+
+    `E` is the type of a member, and `T` the type of one member's target assignment.
+    """
 
     def __init__(self, group_id: str) -> None:
         self.group_id = group_id
         self.epoch = FIRST_EPOCH
         self.metadata_hash = 0
-        """The hash of the topics as of the epoch."""
+        """The hash of the subscribed topics' metadata when the group epoch was last bumped."""
         self.recorded_ms = 0
-        """The timestamp of the record of the epoch. There is a new one with each change of the members."""
+        """The timestamp of the group's last epoch record, which is written at each change of membership."""
         self.members: dict[str, E] = {}
         self.target: dict[str, T] = {}
         self.assignment_epoch = FIRST_EPOCH
@@ -78,7 +81,7 @@ class GroupWithEpochs(Generic[E, T]):
         self.epoch, self.metadata_hash, self.recorded_ms = value.epoch, value.metadata_hash, timestamp_ms
 
     def replay_assignment_epoch(self, value: Any) -> None:
-        """`value` is None for a tombstone."""
+        """Replays the record that holds the target assignment's epoch. `value` is None for a tombstone."""
         if value is None:
             self.assignment_epoch, self.assigned_ms = NO_ASSIGNMENT_EPOCH, 0
         else:
@@ -91,8 +94,7 @@ class GroupWithEpochs(Generic[E, T]):
             self.target[member_id] = target
 
     def hash_of(self, names: frozenset[str], topics: TopicMetadataCache) -> int:
-        """Returns the hash of the metadata of some topics. That of the same ones as last time is known, as long as the
-        metadata has not changed."""
+        """Returns the hash of the given topics' metadata. The last result is cached until the metadata changes."""
         image, last = topics.image, self._last_hash
         if last is None or last[0] is not image or (last[1] is not names and last[1] != names):
             last = self._last_hash = image, names, topics.hash_of(names)
@@ -118,7 +120,7 @@ class GroupWithEpochs(Generic[E, T]):
         return member
 
     def may_assign(self, now_ms: int, interval_ms: int) -> bool:
-        """Whether the last assignment is long enough ago. A clock that was set back does not make the group wait."""
+        """Whether `interval_ms` has passed since the last assignment. A clock that was set back causes no wait."""
         return not (self.assigned_ms and 0 <= now_ms - self.assigned_ms < interval_ms)
 
     def hard_state(self) -> tuple[object, ...]:
@@ -139,7 +141,7 @@ class ModernGroup(GroupWithEpochs[E, Partitions]):
     def __init__(self, group_id: str) -> None:
         super().__init__(group_id)
         self.subscribers = ReferenceCounts()
-        """How many subscriptions have each topic."""
+        """The number of subscriptions to each topic."""
         self._topics: frozenset[str] | None = None
 
     @property

@@ -15,7 +15,7 @@ D = TypeVar("D")
 
 
 class ModernGroups(Generic[G, D]):
-    """`G` is the type of the groups, and `D` that of a group's description."""
+    """The base class for a shard's consumer, share or streams groups. `G` is the group, and `D` its description."""
 
     kind: GroupType
     records: GroupRecords[Any, Any]
@@ -23,7 +23,7 @@ class ModernGroups(Generic[G, D]):
     sessions: MemberSessions[G, Any]
 
     def __init__(self, all_groups: Groups) -> None:
-        """`all_groups` has those of other kinds as well."""
+        """Creates an empty set of groups of one type. `all_groups` includes the shard's groups of other types."""
         self.groups: dict[str, G] = {}
         self._all_groups = all_groups
 
@@ -38,7 +38,11 @@ class ModernGroups(Generic[G, D]):
         raise NotImplementedError
 
     def group(self, group_id: str, *, may_create: bool = False) -> G:
-        """Returns a group of this kind. A new one belongs to the shard only once it has a record."""
+        """Returns the group with this id, or raises GROUP_ID_NOT_FOUND if it is missing or of another type.
+
+        With `may_create`, a missing group is created. It becomes part of the shard only when its first record is
+        replayed.
+        """
         if group_id in self.groups:
             return self.groups[group_id]
         if self._all_groups.get(group_id) is not None:
@@ -61,7 +65,7 @@ class ModernGroups(Generic[G, D]):
         return self._describe_group(group)
 
     def replay(self, key: Any, value: Any, timestamp_ms: int) -> None:
-        """`value` is None for a tombstone."""
+        """Applies one of a group's records to the state. `value` is None for a tombstone."""
         group, records, key_class = self.groups.get(key.group_id), self.records, type(key)
         if group is None:
             if value is None:
@@ -88,7 +92,8 @@ class ModernGroups(Generic[G, D]):
             self._replay_other(group, key, value)
 
     def _member(self, group: G, member_id: str) -> Any:
-        """After compaction a member's two records may come in either order."""
+        """Returns a member, or a blank one if it is unknown: after compaction, its two records may come in any
+        order."""
         return group.members.get(member_id) or self.records.member_class(member_id=member_id)
 
     def forget(self, group_id: str) -> None:

@@ -32,7 +32,7 @@ REVOCATION: Final = "revocation"
 
 class MemberSessions(Generic[G, E]):
     kind: str
-    """Distinguishes the timers from those of other kinds of groups."""
+    """The group type's name, which keeps its timer keys apart from those of other types."""
     records: GroupRecords[E, Any]
     assigned_name = "partitions"
 
@@ -48,7 +48,7 @@ class MemberSessions(Generic[G, E]):
         raise NotImplementedError
 
     def _next_epoch_records(self, group: G, leaving: Collection[E]) -> list[CoordinatorRecord]:
-        """Returns the records that begin the first epoch without these members."""
+        """Returns the records that bump the group epoch because these members leave."""
         raise NotImplementedError
 
     def open(self, group_id: str, member: E) -> None:
@@ -75,7 +75,7 @@ class MemberSessions(Generic[G, E]):
     def remove(
         self, group: G, members: Collection[E], reply: R, now_ms: int, reason: str = "has left"
     ) -> CoordinatorResult[R]:
-        """Removes members, which begins the next epoch."""
+        """Removes members from a group, and bumps the group epoch."""
         group_id = group.group_id
         new = [each for member in members for each in self.records.member_tombstones(group_id, member.member_id)]
         new += self._next_epoch_records(group, members)
@@ -103,7 +103,7 @@ class MemberSessions(Generic[G, E]):
     def _set_deadline(
         self, name: str, group_id: str, member_id: str, timeout_ms: int, reason: str, epoch: int | None = None
     ) -> None:
-        """With `epoch`, the deadline applies only while the member stays in that epoch."""
+        """Schedules a member's removal after a timeout. With `epoch`, only if it is then still in that epoch."""
 
         def expire(now_ms: int) -> CoordinatorResult[None]:
             group = self._groups.get(group_id)

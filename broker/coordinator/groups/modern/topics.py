@@ -36,7 +36,7 @@ class TopicMetadataCache:
         self._metadata: dict[str, TopicMetadata] = {}
         """Cached metadata by topic name. An entry is valid while the image has the same topic."""
         self.created_offset = -1
-        """The offset of the metadata in which the last new topic was."""
+        """The metadata offset at which a topic was last created."""
 
     @property
     def image(self) -> TopicsImage:
@@ -44,11 +44,11 @@ class TopicMetadataCache:
 
     @property
     def offset(self) -> int:
-        """The offset of the metadata, which regular expressions are recorded with."""
+        """The current metadata offset, which is stored with resolved regular expressions."""
         return self._image().offset
 
     def ids(self, names: Iterable[str]) -> frozenset[Uuid]:
-        """Returns the ids of those topics that exist."""
+        """Returns the ids of the named topics, skipping those that do not exist."""
         by_name = self.image.by_name
         return frozenset(by_name[name].id for name in names if name in by_name)
 
@@ -74,7 +74,7 @@ class TopicMetadataCache:
         return known
 
     def hash_of(self, names: Iterable[str]) -> int:
-        """Returns the hash of those topics that exist."""
+        """Returns the combined metadata hash of the named topics, skipping those that do not exist."""
         by_name = self.image.by_name
         hashes = [self.metadata(by_name[name]).hash for name in sorted(names) if name in by_name]
         return _xxh3(b"".join(map(_INT64.pack, hashes))) if hashes else 0
@@ -106,7 +106,7 @@ def _hashed_parts(topic: TopicImage, racks: Iterable[list[str]]) -> Iterator[byt
 
 
 def _text(text: str) -> bytes:
-    """Returns a text as hash4j takes it: its UTF-16 units, and their number behind them."""
+    """Encodes a string as hash4j hashes it: its UTF-16 code units, followed by their count."""
     units = text.encode("utf-16-le", "surrogatepass")
     return units + _INT32.pack(len(units) // 2)
 

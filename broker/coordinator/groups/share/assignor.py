@@ -23,7 +23,7 @@ class Subscriber(NamedTuple):
     member_id: str
     topics: frozenset[Uuid]
     assigned: Partitions
-    """Its target assignment until now."""
+    """The member's previous target assignment."""
 
 
 def assign(members: Sequence[Subscriber], assignable: Partitions) -> dict[str, Partitions]:

@@ -33,13 +33,13 @@ SHORT_INTERVAL_MS: Final = 500
 """The heartbeat interval of a member that waits for its first partitions; with Kafka it idles for a full interval. It
 is no shorter because a Kafka test expects a member to have no session right after its first poll."""
 SHORT_INTERVALS_FOR_MS: Final = 3000
-"""If the share coordinator takes longer than this, members return to the normal interval."""
+"""How long members get the short heartbeat interval while the share coordinator initializes their partitions."""
 
 
 class HeartbeatResult(NamedTuple):
     response: ShareGroupHeartbeatResponse
     needs_state: bool = False
-    """Whether partitions of the group have to be initialized or verified."""
+    """Whether some of the group's partitions need their share state initialized or verified."""
 
 
 def heartbeat(
@@ -93,8 +93,10 @@ class _Heartbeat:
         )
 
     def _sender(self, request: ShareGroupHeartbeatRequest) -> ShareMember:
-        """Returns the member as it was before the request. Its previous epoch is good, because the answer with its
-        current one may have been lost."""
+        """Returns the heartbeat's sender as it was before the request, or raises ApiError if it is rejected.
+
+        Its previous epoch is accepted too, because the response with the current one may have been lost.
+        """
         group, member_id, epoch = self._group, request.member_id, request.member_epoch
         size_max = self._groups.settings.share_group_size_max
         if member_id not in group.members and len(group.members) >= size_max:
@@ -127,7 +129,7 @@ class _Heartbeat:
         return group.epoch + 1
 
     def _reconcile(self, member: ShareMember, epoch: int) -> ShareMember:
-        """Returns the member with its target assignment, less the topics that it has given up since."""
+        """Returns the member updated to its target assignment, without topics that it no longer subscribes to."""
         group = self._group
         target_epoch, target = group.assignment_epoch, group.target.get(member.member_id, NOTHING_ASSIGNED)
         if target_epoch < epoch and self._may_assign(member):
@@ -143,7 +145,7 @@ class _Heartbeat:
         return after
 
     def _may_assign(self, member: ShareMember) -> bool:
-        """The interval spares members needless changes. It does not delay the first partitions of a group."""
+        """Whether a new target assignment may be computed now. The assignment interval never delays a group's first."""
         group = self._group
         is_first = not group.covered and bool(_assignable(group, member.topics, self._groups.topics))
         return is_first or group.may_assign(self._now_ms, self._timings.assignment_interval_ms)

@@ -11,5 +11,5 @@ class ShareMember(MemberWithEpoch, frozen=True, kw_only=True):
     """A member of a share group. Counterpart: ShareGroupMember."""
 
     topics: frozenset[str] = frozenset()
-    """The names that it subscribes to."""
+    """The names of the topics that the member subscribes to."""
     assigned: Partitions = NOTHING_ASSIGNED

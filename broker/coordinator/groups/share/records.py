@@ -49,7 +49,10 @@ def epoch_record(group_id: str, epoch: int, metadata_hash: int) -> CoordinatorRe
 def state_partition_metadata_record(
     group_id: str, tracked: StatePartitionMetadata, image: TopicsImage
 ) -> CoordinatorRecord:
-    """Leaves out deleted topics. The share coordinator removes their state by itself."""
+    """Builds the record that lists the partitions for which a group has share state.
+
+    Deleted topics are left out, because the share coordinator removes their state by itself.
+    """
     kind, by_id = ShareGroupStatePartitionMetadataValue, image.by_id
     tracked = tracked.only(by_id)
 

@@ -42,7 +42,7 @@ CALLS_AT_ONCE: Final = 100
 
 
 class ShareRequests:
-    """The coroutines raise ApiError if the whole request fails."""
+    """Handles the requests of share groups. Its coroutines raise ApiError if the whole request fails."""
 
     def __init__(self, shards: GroupShards) -> None:
         self._shards = shards
@@ -91,10 +91,11 @@ class ShareRequests:
             task.add_done_callback(lambda _: self._initializing.pop(group_id))
 
     async def _initialize(self, group_id: str) -> None:
-        """Gives a state to the partitions that have none. After a failure the next heartbeat starts this again.
+        """Initializes the share state of partitions that have none. After a failure, the next heartbeat retries.
 
         The two coordinators write different logs, and a power failure may cut either short. So a state that exists is
-        kept even if the group does not know it, and a state that the group knows is looked for after a load."""
+        kept even if the group does not know it, and a state that the group knows is looked for after a load.
+        """
         try:
             async with self._lock(group_id):
                 calls = await self._step(
@@ -117,7 +118,7 @@ class ShareRequests:
                 logger.warning("group %s cannot read topic %s yet: %s", group_id, name, failure.message)
 
     async def initialized(self, group_id: str) -> list[SharePartitionKey]:
-        """Returns the partitions that have a state. An unknown group has none."""
+        """Returns the group's partitions whose share state is initialized. An unknown group has none."""
 
         def keys(shard: GroupShard) -> CoordinatorResult[list[SharePartitionKey]]:
             group = shard.share.groups.get(group_id)
@@ -130,11 +131,14 @@ class ShareRequests:
         return await self._call(dict.fromkeys(keys, ReadSummary()))
 
     async def read_batches(self, summaries: Results) -> Results:
-        """Reads whole states. A read with the stored leader epoch changes nothing."""
+        """Reads the full share state of each partition, using the stored leader epoch so that nothing changes."""
         return await self._call({key: Read(summary.leader_epoch) for key, summary in summaries.items()})
 
     async def alter_offsets(self, group_id: str, offsets: Mapping[SharePartitionKey, int]) -> Results:
-        """Sets start offsets of an empty group, which forgets all deliveries there. It creates an unknown group."""
+        """Sets the start offsets of an empty group, discarding its delivery state there.
+
+        Creates the group if needed.
+        """
         self._check(group_id)
         async with self._lock(group_id):
             calls = await self._step(
@@ -146,7 +150,7 @@ class ShareRequests:
             return results
 
     async def delete_offsets(self, group_id: str, topic_ids: Collection[Uuid]) -> dict[Uuid, StateResult]:
-        """Returns a result for each of the topics that the group knows."""
+        """Deletes a group's share state in the given topics, and returns a result for each topic that it knows."""
         self._check(group_id)
         async with self._lock(group_id):
             return await self._delete_state(group_id, topic_ids)
@@ -197,7 +201,7 @@ class ShareRequests:
         return reply
 
     async def _call(self, calls: Calls) -> Results:
-        """All calls run concurrently, so an unavailable coordinator costs only one timeout."""
+        """Sends calls to the share coordinators concurrently, so that an unavailable one costs only one timeout."""
         futures: dict[SharePartitionKey, asyncio.Future[StateResult]] = {}
         for some in portions(calls, CALLS_AT_ONCE):
             futures |= {key: self._shards.call_share_coordinator(key, calls[key]) for key in some}

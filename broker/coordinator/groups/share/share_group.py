@@ -29,7 +29,7 @@ class ShareGroup(ModernGroup[ShareMember]):
         super().__init__(group_id)
         self.tracked = StatePartitionMetadata()
         self.is_verified = False
-        """Whether this coordinator has seen that the initialized partitions have their state. It is soft state."""
+        """Whether this coordinator has checked that the initialized partitions really have share state. Not stored."""
         self._covered: Partitions | None = None
 
     def hard_state(self) -> tuple[object, ...]:
@@ -46,7 +46,7 @@ class ShareGroup(ModernGroup[ShareMember]):
             self.count_subscription(self.members.pop(member_id).topics, ())
 
     def topics_after(self, member_id: str, topics: frozenset[str]) -> frozenset[str]:
-        """Returns the topics of the group if one member subscribes to these."""
+        """Returns the topics that the group would subscribe to if this member subscribed to `topics`."""
         before = self.members[member_id].topics if member_id in self.members else frozenset()
         if before == topics:
             return self.topics
@@ -88,18 +88,21 @@ class ShareGroup(ModernGroup[ShareMember]):
         raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {self.group_id} is not a consumer group.")
 
     def check_fetch(self, member_id: str | None, epoch: int) -> None:
-        """OffsetFetch finds no offsets."""
+        """Accepts every OffsetFetch, which finds no offsets for a share group."""
 
     def described(self) -> None:
-        """Only ShareGroupDescribe describes it."""
+        """Returns None, because only ShareGroupDescribe describes a share group."""
 
     def check_empty(self) -> None:
         if self.members:
             raise ApiError(ErrorCode.NON_EMPTY_GROUP)
 
     def deletion(self) -> list[CoordinatorRecord]:
-        """`ShareRequests.delete_group` deletes the state first, because a new group of the name would find it. A
-        request that came while the shard loaded has not gone that way, and the client has to repeat it."""
+        """Returns the group's tombstones. Raises ApiError if it has members, or still has share state.
+
+        `ShareRequests.delete_group` deletes the state first, because a new group with this name would find it. A
+        request that arrived while the shard was loading has skipped that step, so the client must retry it.
+        """
         self.check_empty()
         if self.tracked.topic_ids:
             raise ApiError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)

@@ -90,7 +90,7 @@ class ShareGroups(ModernGroups[ShareGroup, DescribedGroup]):
         self.counters = counters
         self.sessions = ShareSessions(self.groups, topics, settings, timers)
         self.initialize: Callable[[str], None] = lambda group_id: None
-        """Starts to give the partitions of a group their states. The coordinator sets it."""
+        """Starts initializing the share state of a group's partitions. The coordinator sets this callback."""
         self._timers = timers
         self._sweeps_count = 0
 
@@ -109,9 +109,10 @@ class ShareGroups(ModernGroups[ShareGroup, DescribedGroup]):
         self.initialize_added_partitions()
 
     def initialize_added_partitions(self, delay_ms: int = 0) -> None:
-        """Gives the new partitions of known topics their states, also in groups without members.
+        """Initializes share state for partitions added to known topics, even in groups without members.
 
-        Kafka waits for a heartbeat. Until then their records are in no lag, so no autoscaler would start a worker."""
+        Kafka waits for a heartbeat. Until then their records are in no lag, so no autoscaler would start a worker.
+        """
 
         def check(now_ms: int) -> CoordinatorResult[None]:
             by_id = self.topics.image.by_id

@@ -30,7 +30,7 @@ def lacks_state(tracked: StatePartitionMetadata, names: Iterable[str], image: To
 
 
 def begin_initializing(groups: ShareGroups, group_id: str) -> CoordinatorResult[Calls]:
-    """Returns a call for each partition that may lack its state. After a load these are all partitions."""
+    """Returns an Initialize call for each partition that may lack share state, which after a load is all of them."""
     group, image = groups.group(group_id), groups.topics.image
     initialized = group.tracked.only(image.by_id).initialized
     topic_ids = groups.topics.ids(group.topics).union(initialized)
@@ -62,7 +62,7 @@ def end_initializing(
 
 
 def begin_deleting(groups: ShareGroups, group_id: str, topic_ids: Collection[Uuid] | None) -> CoordinatorResult[Calls]:
-    """Returns the calls for those of the topics that the group knows. None stands for all topics."""
+    """Marks the group's share state in these topics (None for all) as being deleted, and returns the Delete calls."""
     group, by_id = groups.group(group_id), groups.topics.image.by_id
     group.check_empty()
     tracked = group.tracked.only(by_id)

@@ -17,7 +17,7 @@ from protocol.ids import Uuid
 class StatePartitionMetadata(NamedTuple):
     initializing: Partitions = NOTHING_ASSIGNED
     initialized: Partitions = NOTHING_ASSIGNED
-    """Only these are assigned to members."""
+    """The partitions whose share state is initialized. Only these are assigned to members."""
     deleting: frozenset[Uuid] = frozenset()
 
     @property
@@ -30,7 +30,10 @@ class StatePartitionMetadata(NamedTuple):
         )
 
     def after_initializing(self, partitions: Partitions) -> StatePartitionMetadata:
-        """Counts only partitions that are still expected: another coordinator may have deleted them meanwhile."""
+        """Returns a copy with `partitions` moved from initializing to initialized.
+
+        Partitions that are no longer initializing are ignored: another coordinator may have deleted them meanwhile.
+        """
         left = without(self.initializing, partitions)
         return StatePartitionMetadata(left, union((self.initialized, without(self.initializing, left))), self.deleting)
 

@@ -1,4 +1,4 @@
-"""A group as StreamsGroupDescribe shows it."""
+"""Builds a streams group's description for StreamsGroupDescribe."""
 
 from __future__ import annotations
 

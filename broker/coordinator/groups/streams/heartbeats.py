@@ -38,7 +38,7 @@ from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatRespo
 logger = logging.getLogger(__name__)
 
 MISSING_TAGS_VERSION: Final = 1
-"""Clients of earlier versions fail on a status that they do not know."""
+"""The first heartbeat version that may get the MISSING_CLIENT_TAGS status. Older clients fail on unknown ones."""
 
 
 class StreamsSessions(MemberSessions[StreamsGroup, StreamsMember]):
@@ -65,7 +65,7 @@ class _MemberUpdate(NamedTuple):
     """A member before and after its request."""
 
     known_as: str
-    """Its id in the group so far, which differs for a static member that is back."""
+    """The member's id in the group so far. It differs from the new id for a static member that has returned."""
     before: StreamsMember
     after: StreamsMember
 
@@ -74,7 +74,7 @@ class _MemberUpdate(NamedTuple):
 class StreamsHeartbeats:
     _groups: Mapping[str, StreamsGroup]
     _all_groups: Groups
-    """Includes the groups of other types."""
+    """All groups of the shard, of every type."""
     _new_group: Callable[[str], StreamsGroup]
     _topics: TopicMetadataCache
     _rebalances: StreamsRebalancer
@@ -106,7 +106,10 @@ class StreamsHeartbeats:
     # ---- the group and the member
 
     def _group(self, request: Request, new: list[CoordinatorRecord]) -> StreamsGroup:
-        """Returns the group. A member that joins makes it, also in place of an empty classic one."""
+        """Returns the heartbeat's group.
+
+        A joining member creates it, replacing an empty classic group if there is one.
+        """
         group_id, is_joining = request.group_id, request.member_epoch == JOINING_EPOCH
         group = self._groups.get(group_id)
         if group is not None:
@@ -151,7 +154,7 @@ class StreamsHeartbeats:
     def _reconcile(
         self, at: RebalanceContext, step: _MemberUpdate, reported: Tasks | None, new: list[CoordinatorRecord]
     ) -> tuple[StreamsMember, Status | None]:
-        """Returns the member in its next state, and the reason why its assignment waits. The records go to `new`."""
+        """Moves a member towards its target, and returns it with the reason for any delay. Appends records to `new`."""
         group, (known_as, before, after) = at.group, step
         if after != before:
             new.append(records.member_record(group.group_id, after))
@@ -213,7 +216,7 @@ class StreamsHeartbeats:
 
 
 def _topology(group: StreamsGroup, request: Request, new: list[CoordinatorRecord]) -> Topology:
-    """Returns the group's topology, which its first member gives it. A member with an older epoch may still join."""
+    """Returns the group's topology, storing the sender's if it has none. A member with an older one may still join."""
     if request.topology is None:
         if group.topology is None:
             raise ApiError(ErrorCode.FENCED_MEMBER_EPOCH, "The group has no topology. The member must join again.")
@@ -228,7 +231,7 @@ def _topology(group: StreamsGroup, request: Request, new: list[CoordinatorRecord
 
 
 def _reason(group: StreamsGroup, step: _MemberUpdate) -> str | None:
-    """Returns the reason why the member's request begins an epoch. A static member that is merely back begins none."""
+    """Returns why this request bumps the group epoch, or None. A static member that merely returns bumps nothing."""
     known_as, before, after = step
     if known_as not in group.members:
         return f"{after.client_id} joins"
@@ -237,8 +240,11 @@ def _reason(group: StreamsGroup, step: _MemberUpdate) -> str | None:
 
 
 def _may_have_missed(request: Request, step: _MemberUpdate, reported: Tasks | None) -> bool:
-    """Whether the answer with the member's tasks may have been lost. Kafka sends them only once, so the member would
-    keep its old ones. A report of the right tasks proves nothing: the member may still be about to take an old one."""
+    """Whether a member may have missed the response with its tasks, so that they must be sent again.
+
+    Kafka sends them only once, so the member would keep its old ones. Reporting the right tasks proves nothing: the
+    member may still be about to take an old one.
+    """
     _, before, member = step
     if reported is None or request.member_epoch > member.previous_epoch:
         return False

@@ -1,4 +1,4 @@
-"""A topology laid over the topics that exist: the tasks of each subtopology, and the partitions of each internal topic.
+"""Computes, from the existing topics, the tasks of each subtopology and the partitions of each internal topic.
 
     repartition topic   It has as many partitions as the widest input of the subtopology that writes it, unless the
                         application gives a number.
@@ -25,7 +25,7 @@ from broker.coordinator.groups.streams.topology import UNDECIDED, Subtopology, T
 from protocol.messages.create_topics import CreateTopicsRequest
 
 TASKS_MAX: Final = 100_000
-"""The records of a larger assignment would not fit into a batch of the default size."""
+"""The most tasks in a topology. A larger assignment would not fit into a record batch of the default size."""
 
 _BROKER_DEFAULT: Final = -1
 
@@ -34,19 +34,21 @@ class TopologyLayout(NamedTuple):
     problem: Status | None = None
     """The reason why no tasks can be assigned yet."""
     task_counts: Mapping[str, int] = {}
-    """By the id of the subtopology."""
+    """The number of tasks, by subtopology id."""
     partition_counts: Mapping[str, int] = {}
-    """Of the internal topics."""
+    """The number of partitions of each internal topic."""
     to_create: tuple[CreateTopicsRequest.CreatableTopic, ...] = ()
 
 
 class _MismatchError(Exception):
-    """Topics have numbers of partitions that do not go together."""
+    """The partition counts of a topology's topics are incompatible."""
 
 
 def layout_of(topology: Topology, existing: Mapping[str, int]) -> TopologyLayout:
-    """`existing` has the number of partitions of each of the topology's topics that exists. Raises ApiError if the
-    topology itself is at fault."""
+    """Computes a topology's task counts and internal topics. Raises ApiError if the topology is invalid.
+
+    `existing` has the partition count of each of its topics that exists.
+    """
     sources = {topic for each in topology.subtopologies.values() for topic in each.source_topics}
     if missing := sorted(sources - existing.keys()):
         return TopologyLayout(
@@ -61,7 +63,10 @@ def layout_of(topology: Topology, existing: Mapping[str, int]) -> TopologyLayout
 
 
 def _layout(topology: Topology, existing: Mapping[str, int], *, joins_follow_others: bool) -> TopologyLayout:
-    """With `joins_follow_others`, fixed repartition topics also decide for the joins that do not read them."""
+    """Computes a topology's layout, or raises `_MismatchError`.
+
+    With `joins_follow_others`, repartition topics with a fixed size also determine joins that do not read them.
+    """
     subtopologies = topology.subtopologies.values()
     repartitioned = [topic for each in subtopologies for topic in each.repartition_source_topics]
     fixed = {topic.name: topic.partitions for topic in repartitioned if topic.partitions != UNDECIDED}
@@ -88,7 +93,7 @@ def _layout(topology: Topology, existing: Mapping[str, int], *, joins_follow_oth
 def _repartition_counts(
     subtopologies: Collection[Subtopology], fixed: Mapping[str, int], existing: Mapping[str, int]
 ) -> dict[str, int]:
-    """Passes the numbers on from the source topics. A subtopology waits until one of its inputs has a number."""
+    """Returns the partition count of each repartition topic, propagated downstream from the source topics."""
     decided = dict(fixed)
     waiting = [each for each in subtopologies if each.repartition_sink_topics]
     while waiting:

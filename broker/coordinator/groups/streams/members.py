@@ -25,9 +25,9 @@ class StreamsMember(MemberWithEpoch, frozen=True, kw_only=True):
     tags: Mapping[str, str] = {}
     assigned: Tasks = NO_TASKS
     revoking: Tasks = NO_TASKS
-    """The tasks pending revocation, which it may still use."""
+    """The tasks pending revocation, which the member may still use."""
     active_since: Mapping[Task, int] = {}
-    """The epoch in which it got each active task, whether assigned or to be given up."""
+    """The epoch in which the member was given each active task, including tasks pending revocation."""
 
     @property
     def placement(self) -> tuple[object, ...]:
@@ -36,7 +36,7 @@ class StreamsMember(MemberWithEpoch, frozen=True, kw_only=True):
 
 
 class TaskOffsets(NamedTuple):
-    """A member's last report of the state on its disk: for each task, sums over its changelogs. It is soft state."""
+    """A member's last reported task offsets and end offsets, each summed over the task's changelogs. Not stored."""
 
     reached: Mapping[Task, int] = {}
     ends: Mapping[Task, int] = {}

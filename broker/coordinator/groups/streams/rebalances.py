@@ -63,7 +63,7 @@ class StreamsRebalancer:
         )
 
     def next_epoch(self, at: RebalanceContext, reason: str | None, new: list[CoordinatorRecord]) -> int:
-        """Returns the epoch, which is a new one if there is a `reason` among the members, or another one."""
+        """Returns the group epoch, bumping it if a member gives a `reason`, or the topics or settings have changed."""
         group, last = at.group, at.group.metadata
         validated = at.topology.epoch if at.layout.problem is None else NOT_VALIDATED
         configs = _assignment_configs(at.settings)
@@ -111,7 +111,7 @@ class StreamsRebalancer:
     def assign(
         self, at: RebalanceContext, epoch: int, members: Collection[StreamsMember], new: list[CoordinatorRecord]
     ) -> dict[str, Tasks]:
-        """Returns the target assignment of all members. A group that is not ready takes all tasks away."""
+        """Computes the target assignment of all members. While the group is not ready, no member gets any task."""
         group = at.group
         if at.layout.problem is None:
             stateful = {name for name, each in at.topology.subtopologies.items() if each.state_changelog_topics}

@@ -25,7 +25,7 @@ class TargetAssignment(NamedTuple):
 
 
 class OtherOwners(NamedTuple):
-    """The other members' ownership of a task, including tasks pending revocation."""
+    """Predicates that tell whether other members own a task, counting tasks pending revocation."""
 
     run: Callable[[Task], bool]
     hold_in_same_process: Callable[[Task], bool]
@@ -34,8 +34,10 @@ class OtherOwners(NamedTuple):
 def reconcile(
     member: StreamsMember, target: TargetAssignment, reported: Tasks | None, others: OtherOwners
 ) -> StreamsMember:
-    """Returns the next state of a member, or the same one if it cannot continue. `reported` has the tasks that the
-    member says it holds, or None if it says nothing."""
+    """Moves a member one step towards its target assignment. Returns it unchanged if it has to wait.
+
+    `reported` has the tasks that the member says it holds, or None if it did not say.
+    """
     epoch = member.epoch
     match member.state:
         case MemberState.STABLE if epoch == target.epoch:
@@ -97,7 +99,7 @@ def _taking(member: StreamsMember, target: TargetAssignment, others: OtherOwners
 
 
 def _with_awaited(granted: Tasks, has: Tasks, wanted: Tasks) -> Tasks:
-    """Adds the member's copies of the tasks that it is to run but cannot have yet."""
+    """Returns `granted` plus the member's standby and warm-up copies of the active tasks that it is waiting for."""
     awaited = wanted.active - granted.active
     return Tasks(granted.active, granted.standby | (has.standby & awaited), granted.warmup | (has.warmup & awaited))
 

@@ -37,7 +37,7 @@ _STATE_CODES: Final = {
     MemberState.UNRELEASED_PARTITIONS: 3,
     MemberState.UNKNOWN: 127,
 }
-"""Streams groups number the states otherwise than consumer groups."""
+"""The codes of member states in streams group records, which differ from those of consumer groups."""
 _STATES: Final = {code: state for state, code in _STATE_CODES.items()}
 
 
@@ -126,7 +126,7 @@ def with_metadata(member: StreamsMember, value: StreamsGroupMemberMetadataValue)
 
 
 def with_assignment(member: StreamsMember, value: StreamsGroupCurrentMemberAssignmentValue | None) -> StreamsMember:
-    """Returns the member with a recorded assignment. A tombstone of it comes before that of the member."""
+    """Returns the member updated from its current assignment record. None is a tombstone, which clears it."""
     if value is None:
         gone = LEAVING_EPOCH
         return replace(member, epoch=gone, previous_epoch=gone, assigned=NO_TASKS, revoking=NO_TASKS, active_since={})
@@ -148,7 +148,7 @@ def with_assignment(member: StreamsMember, value: StreamsGroupCurrentMemberAssig
 def _epochs(
     listed: Iterable[StreamsGroupCurrentMemberAssignmentValue.TaskIds], member_epoch: int
 ) -> Mapping[Task, int]:
-    """Apache Kafka 4.1 has recorded tasks without the epochs in which they were assigned."""
+    """Reads the assignment epoch of each task in a record. Kafka 4.1 stored none, so the member epoch stands in."""
     since: dict[Task, int] = {}
     for each in listed:
         epochs = each.assignment_epochs

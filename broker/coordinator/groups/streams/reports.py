@@ -97,8 +97,10 @@ def reported_tasks(request: Request) -> Tasks | None:
 
 
 def check_epoch(member: StreamsMember, epoch: int, reported: Tasks | None) -> None:
-    """Refuses any epoch but the member's own. The one before is good as well if the member holds only its own tasks:
-    the answer with its new epoch may have been lost."""
+    """Raises FENCED_MEMBER_EPOCH unless `epoch` is the member's current one.
+
+    The previous epoch is accepted if the member holds only its assigned tasks, as a response may have been lost.
+    """
     if epoch == member.epoch:
         return
     was_lost = epoch == member.previous_epoch and epoch < member.epoch
@@ -112,7 +114,7 @@ def check_epoch(member: StreamsMember, epoch: int, reported: Tasks | None) -> No
 
 
 def check_tasks(reported: Tasks, member: StreamsMember, layout: TopologyLayout) -> None:
-    """Refuses tasks that do not exist. A member may report its own ones, although their topic has shrunk since."""
+    """Raises ApiError if a member reports a nonexistent task, unless it is its own and the topic has since shrunk."""
     for name, partition in sorted(reported.in_any_role - member.assigned.in_any_role - member.revoking.in_any_role):
         count = layout.task_counts.get(name)
         if count is None:

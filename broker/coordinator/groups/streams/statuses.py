@@ -26,6 +26,6 @@ class Status(NamedTuple):
 
 
 def some_of(names: Sequence[str], rest: str = "additional topics") -> str:
-    """Lists the first few names. Applications log a status at each heartbeat."""
+    """Joins the first few names into a short text, because applications log a status at each heartbeat."""
     more = len(names) - _NAMES_SHOWN
     return ", ".join(names[:_NAMES_SHOWN]) + (f" and {more} {rest}" if more > 0 else "")

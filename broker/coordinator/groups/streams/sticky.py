@@ -38,7 +38,7 @@ def assign(
 class _Process:
     def __init__(self) -> None:
         self.thread_indexes: list[int] = []
-        """Positions in `_Plan.threads`. References to the threads would form a cycle."""
+        """The indexes of this process's members in `_Plan.threads`. Direct references would form a cycle."""
         self.tasks: set[Task] = set()
 
     @property
@@ -69,7 +69,7 @@ class _Quota:
         return -(-self._tasks // self._members) if self._members else 0
 
     def note(self, count: int) -> None:
-        """Notes that a member has come to this number of tasks."""
+        """Updates the quota after a member has reached `count` tasks."""
         if count == self.limit:
             self._tasks -= count
             self._members -= 1
@@ -116,8 +116,10 @@ class _Plan:
         self._spread(sorted(left, reverse=True), share)
 
     def _best_state_holder(self, task: Task) -> _Thread | None:
-        """Returns the member with the best copy. One with a worse copy wins only if it has less to do, and so has its
-        process."""
+        """Returns the member with the best copy of a task's state.
+
+        A member with a worse copy wins only if both it and its process have less load.
+        """
         best = None
         for each in self._state_holders.get(task, ()):
             if task not in each.process.tasks and (
@@ -133,7 +135,7 @@ class _Plan:
         return True
 
     def _spread(self, tasks: Iterable[Task], share: _Quota) -> None:
-        """Gives each task to the process with the least load that lacks it, and there to the idlest member."""
+        """Gives each task to the least loaded process that lacks it, and within that to the least loaded member."""
         queue = [(each.load, index, each) for index, each in enumerate(self._processes.values())]
         heapq.heapify(queue)
         for task in tasks:
@@ -146,7 +148,7 @@ class _Plan:
                 heapq.heappush(queue, (process.load, index, process))
 
     def _give(self, thread: _Thread, task: Task, share: _Quota) -> None:
-        """`share` is that of the active tasks while these are placed."""
+        """Assigns a task to a member: as active if `share` is the quota of active tasks, otherwise as standby."""
         thread.process.tasks.add(task)
         thread.count += 1
         self._total_share.note(thread.count)

@@ -40,14 +40,17 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
         super().__init__(group_id)
         self._topics = topics
         self.metadata = StreamsGroupMetadataValue(epoch=FIRST_EPOCH)
-        """The last record of the epoch. The next one keeps its fields about topology descriptions for Apache Kafka."""
+        """The group's last metadata record. The next one copies its topology description fields, for Apache Kafka."""
         self.topology: Topology | None = None
         self.holders: dict[Task, set[str]] = {}
         """The ids of the members that have a task in any role, or have not given it up yet."""
         # The rest is soft state.
         self.task_offsets: dict[str, TaskOffsets] = {}
         self.shutdown_by: str | None = None
-        """The member that has asked all instances of the application to stop. The request ends with the last member."""
+        """The member that asked all instances of the application to stop.
+
+        It is cleared when the group becomes empty.
+        """
         self.is_delayed = False
         """Whether the first assignment waits for further members."""
         self.endpoints = Endpoints()
@@ -115,8 +118,10 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
         return [] if self._layout is None else [topic.name for topic in self._layout[1].to_create]
 
     def layout(self, topology: Topology) -> tuple[int, TopologyLayout]:
-        """Returns the hash of the topics as they are now, and the layout for them. `topology` is the group's own, or
-        the one that it is about to get."""
+        """Returns the current hash of the topology's topics, and the layout of its tasks and internal topics.
+
+        `topology` is the group's own, or the one that it is about to get.
+        """
         metadata_hash = self.hash_of(topology.topics, self._topics)
         if self._layout is not None and self._layout[0] == metadata_hash and topology is self.topology:
             return self._layout
@@ -142,7 +147,7 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
         )
 
     def described(self) -> None:
-        """Only StreamsGroupDescribe describes a streams group."""
+        """Returns None, because only StreamsGroupDescribe describes a streams group."""
 
     # ---- rules
 
@@ -151,7 +156,7 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
         return not self.is_empty and (self.topology is None or topic in self.topology.readers)
 
     def check_classic_join(self) -> None:
-        """An application changes its protocol only while all its instances are stopped."""
+        """Rejects a classic member unless the group is empty: applications may change protocol only while stopped."""
         if not self.is_empty:
             raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
 
@@ -166,7 +171,7 @@ def _held_tasks(member: StreamsMember | None) -> frozenset[Task]:
 
 
 class _EntryInputs(NamedTuple):
-    """The values that an entry is made from."""
+    """The inputs from which one member's `EndpointToPartitions` entry is built, used as its cache key."""
 
     endpoint: Endpoint
     tasks: Tasks
@@ -189,14 +194,20 @@ class Endpoints:
         self.epoch = (self.epoch + 1) % _EPOCHS
 
     def restart(self, now_ms: int) -> None:
-        """Members repeat an epoch of the last coordinator. If this one counted from 0 as Kafka does, it could come to
-        the same number with another list."""
+        """Sets the endpoint list's epoch from the clock after a load.
+
+        Members repeat an epoch of the previous coordinator. Counting from 0, as Kafka does, could reuse it for another
+        list.
+        """
         self.epoch = now_ms % _EPOCHS
 
     def listed(
         self, members: Iterable[StreamsMember], topology: Topology, metadata_hash: int, topics: Mapping[str, TopicImage]
     ) -> list[Entry]:
-        """Every member asks after each change, so the entries of unchanged members are used again."""
+        """Returns the partitions at each member's endpoint.
+
+        Entries are cached, as all members ask after each change.
+        """
         bases = [
             _EntryInputs(each.endpoint, each.assigned, metadata_hash) for each in members if each.endpoint is not None
         ]

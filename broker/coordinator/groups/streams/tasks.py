@@ -24,11 +24,11 @@ class TaskIds(Protocol):
 
 class Tasks(NamedTuple):
     active: frozenset[Task] = frozenset()
-    """The member processes these."""
+    """The tasks that the member processes."""
     standby: frozenset[Task] = frozenset()
-    """The member keeps a copy of their state."""
+    """The tasks whose state the member keeps a copy of."""
     warmup: frozenset[Task] = frozenset()
-    """The member builds a copy, to take them over later. No assignor of Apache Kafka 4.4 gives out this role."""
+    """The tasks whose state the member restores in order to take them over. No assignor of Kafka 4.4 uses this."""
 
     @classmethod
     def of(cls, *roles: Iterable[TaskIds]) -> Tasks:
@@ -43,11 +43,11 @@ class Tasks(NamedTuple):
         return all(mine <= theirs for mine, theirs in zip(self, other, strict=True))
 
     def overlaps(self, other: Tasks) -> bool:
-        """Whether both have a task in the same role."""
+        """Whether this and `other` have a common task in the same role."""
         return any(not mine.isdisjoint(theirs) for mine, theirs in zip(self, other, strict=True))
 
     def listed(self, make: Callable[..., T]) -> list[list[T]]:
-        """Returns the three lists of a message, whose elements `make` makes."""
+        """Returns the active, standby and warm-up lists for a message. `make` builds the entry for one subtopology."""
         return [
             [make(subtopology_id=name, partitions=partitions) for name, partitions in by_subtopology(role).items()]
             for role in self

@@ -20,7 +20,7 @@ TopicInfo: TypeAlias = StreamsGroupTopologyValue.TopicInfo
 
 SUBTOPOLOGIES_MAX: Final = 2_000
 UNDECIDED: Final = 0
-"""The number of partitions or replicas of an internal topic for which the application gives none."""
+"""The partition count or replication factor of an internal topic when the application leaves it open."""
 
 
 class Topology:
@@ -29,14 +29,14 @@ class Topology:
         self.epoch = value.epoch
         self.subtopologies = {each.subtopology_id: each for each in _in_kafkas_order(value.subtopologies)}
         self.readers = {topic: name for name, each in self.subtopologies.items() for topic in inputs_of(each)}
-        """The id of the subtopology that reads a topic."""
+        """For each input topic, the id of the subtopology that reads it."""
         self.internal_topics = {topic.name: topic for each in value.subtopologies for topic in internal_topics_of(each)}
         self.topics = frozenset((*self.readers, *self.internal_topics))
         """The names of all topics that must exist before tasks are assigned."""
 
     @classmethod
     def of_request(cls, topology: StreamsGroupHeartbeatRequest.Topology) -> Topology:
-        """The record has the same fields as the request."""
+        """Builds a topology from a heartbeat's, which has the same fields as the stored record."""
         return cls(msgspec.convert(topology, StreamsGroupTopologyValue, from_attributes=True))
 
     def is_same(self, other: Topology) -> bool:
@@ -52,7 +52,7 @@ def internal_topics_of(subtopology: Subtopology) -> list[TopicInfo]:
 
 
 def topics_named(subtopologies: Iterable[Any]) -> list[str]:
-    """Returns each topic once that the subtopologies of a request, record or description name."""
+    """Returns the distinct names of all topics in the subtopologies of a request, record or description."""
     names: dict[str, None] = {}
     for each in subtopologies:
         internal = (topic.name for topic in internal_topics_of(each))
@@ -61,8 +61,10 @@ def topics_named(subtopologies: Iterable[Any]) -> list[str]:
 
 
 def _in_kafkas_order(subtopologies: list[Subtopology]) -> list[Subtopology]:
-    """Returns them in the order of a Java HashMap by id. Kafka sizes repartition topics in that order, and another one
-    could expect other sizes of topics that Kafka has created."""
+    """Sorts subtopologies as a Java HashMap by id would.
+
+    Kafka sizes repartition topics in that order, and another order could disagree with topics that Kafka has created.
+    """
     buckets = 16
     while len(subtopologies) > buckets * 3 // 4:
         buckets *= 2
@@ -78,7 +80,7 @@ def _in_kafkas_order(subtopologies: list[Subtopology]) -> list[Subtopology]:
 
 
 def check_names(names: list[str]) -> None:
-    """Refuses topics that no application may use."""
+    """Raises ApiError if a topology names a coordinator's internal topic, or an invalid topic name."""
     if internal := [name for name in names if name in COORDINATOR_TOPICS]:
         raise invalid(f"Use of Kafka internal topics {','.join(internal)} in a Kafka Streams topology is prohibited.")
     if illegal := [name for name in names if topic_name_problem(name)]:

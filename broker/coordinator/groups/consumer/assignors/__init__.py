@@ -1,0 +1,1 @@
+"""The server-side assignors of consumer groups, all in `assignors.py`."""

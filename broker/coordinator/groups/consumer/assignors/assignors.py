@@ -12,10 +12,10 @@ from broker.environment.time_slicing import group_by
 from protocol.ids import Uuid
 
 ROUNDS_MAX: Final = 16
-"""Subscriptions that overlap like the links of a chain take many rounds, and each round improves less."""
+"""The most balancing rounds for one assignment. Chains of overlapping subscriptions take many, for little gain."""
 
 _Receiver: TypeAlias = tuple[int, int, str]
-"""How many partitions it has, its place among members with equally many, and its id."""
+"""A heap entry for a member that may get partitions: its partition count, a tie-breaking rank, and its id."""
 
 Assignment: TypeAlias = dict[str, dict[Uuid, frozenset[int]]]
 """The partitions of each member, by topic. A member without partitions has an empty entry."""
@@ -27,7 +27,7 @@ class MemberSubscription(NamedTuple):
     rack_id: str | None
     topics: frozenset[Uuid]
     assigned: Mapping[Uuid, frozenset[int]]
-    """Its target assignment until now."""
+    """The member's previous target assignment."""
 
 
 class TopicMetadata(NamedTuple):
@@ -83,14 +83,14 @@ class _Balancer:
         self._assignment = assignment
         self._sizes = {member_id: sum(map(len, mine.values())) for member_id, mine in assignment.items()}
         self._even: set[int] = set()
-        """Lists of subscribers, by `id`, that have been found even since the last partition moved."""
+        """The `id()` of each subscriber list that was found balanced since a partition last moved."""
 
     def hand_out(self, topic: Uuid, partitions: Sequence[int], subscribers: Sequence[str]) -> None:
         receivers = self._receivers(self._fewest_first(subscribers)[: len(partitions)])
         self._add(topic, group_by(partitions, lambda _: self._next_of(receivers)))
 
     def even_out(self, topic: Uuid, subscribers: Sequence[str]) -> bool:
-        """Returns whether a partition has moved."""
+        """Moves a topic's partitions from its most to its least loaded subscribers. Returns whether any moved."""
         if id(subscribers) in self._even:
             return False
         sizes = list(map(self._sizes.__getitem__, subscribers))
@@ -119,19 +119,21 @@ class _Balancer:
         return sorted(subscribers, key=self._sizes.__getitem__)
 
     def _receivers(self, fewest_first: Sequence[str]) -> list[_Receiver]:
-        """Returns a heap."""
+        """Returns a heap of the given members, with the one that has the fewest partitions on top."""
         return [(self._sizes[member_id], place, member_id) for place, member_id in enumerate(fewest_first)]
 
     def _next_of(self, receivers: list[_Receiver]) -> str:
-        """Returns the member that gets the next partition, and counts it."""
+        """Returns the member that gets the next partition, and increments its partition count."""
         size, place, member_id = receivers[0]
         heapreplace(receivers, (size + 1, place, member_id))
         self._sizes[member_id] += 1
         return member_id
 
     def _givers(self, fewest_first: list[str], owned: Mapping[str, Sequence[int]]) -> Iterator[str]:
-        """Yields the member that gives the next partition. Members with equally many take turns. After each turn, the
-        members that had one less join them."""
+        """Yields the member that must give up the next partition, most loaded first.
+
+        Members with equal counts take turns. After each round, the members that had one partition less join them.
+        """
         givers: list[str] = []
         size = 0
         while givers or fewest_first:
@@ -178,8 +180,7 @@ class UniformAssignor:
 
 
 def _kept_partitions(member: MemberSubscription, free: dict[Uuid, set[int]]) -> dict[Uuid, frozenset[int]]:
-    """Returns the partitions that the member has, less those of topics to which it no longer subscribes. They are no
-    longer free then."""
+    """Returns a member's current partitions in the topics it still subscribes to, and removes them from `free`."""
     kept = {}
     for topic, partitions in member.assigned.items():
         if topic in member.topics and (still_free := partitions & free[topic]):
@@ -189,7 +190,7 @@ def _kept_partitions(member: MemberSubscription, free: dict[Uuid, set[int]]) -> 
 
 
 def _share(assignment: Assignment, free: Mapping[Uuid, set[int]], partition_count: int) -> None:
-    """Takes partitions from members that have more than their share, and gives them and the free ones to the others."""
+    """Gives each member an equal share, by handing out the free partitions and other members' surplus."""
     waiting = [(topic, partition) for topic, partitions in free.items() for partition in sorted(partitions)]
     share, larger_shares = divmod(partition_count, len(assignment))
     capacities: list[tuple[dict[Uuid, frozenset[int]], int]] = []
@@ -216,7 +217,7 @@ def _share(assignment: Assignment, free: Mapping[Uuid, set[int]], partition_coun
 
 
 class RangeAssignor:
-    """Gives each member a range of every topic, the same one in topics with equally many partitions.
+    """Gives each member a range of every topic's partitions. Topics with equal partition counts get equal ranges.
 
     So a member that joins two topics by key has both sides. Static members come first, in the order of their
     instance ids: they keep their places when other members come and go.
