@@ -27,17 +27,19 @@ from protocol.ids import TopicPartition
 from protocol.records.fetched import Fetched, batches_of
 
 RECORDS_MAX: Final = 500
-"""The maximum number acquired at once, like Java's max.poll.records."""
+"""The most records acquired in one poll, like Java's max.poll.records."""
 DRAINED_S: Final = 2.0
-"""A queue counts as empty once its leaders have returned no record for this long. A leader that is still loading a
-partition's state also returns none."""
+"""How long a queue's leaders must return no record before the queue counts as empty.
+
+One empty response is not enough, because a leader that is still loading a partition's state also returns none.
+"""
 
 
 class QueueOptions(NamedTuple):
     group: str
     topics: Collection[str]
     outcome: Acknowledgement = Acknowledgement.ACCEPT
-    """For the records that were written out."""
+    """The acknowledgement to send for each record that was written to the output."""
     ends_when_drained: bool = False
     rejects_unprintable: bool = False
     """Whether an unprintable record is rejected. Otherwise it ends the command."""
@@ -68,7 +70,10 @@ class ShareReadLoop(ReadLoop):
         self._cluster = client
 
     def _next(self, timeout_s: float) -> Records | None:
-        """`ReadLoop` flushes its output before it waits, so only a call that may wait acquires more records."""
+        """Returns the next acquired records, or None.
+
+        Only a call with a timeout acquires more records, because `ReadLoop` flushes its output before such a call.
+        """
         if not self._found and timeout_s:
             left = RECORDS_MAX if self._maximum is None else self._maximum - self.count
             for acquired in self._consumer.poll(timeout_s, min(left, RECORDS_MAX)):
@@ -121,7 +126,9 @@ class ShareReadLoop(ReadLoop):
         return self._queue.ends_when_drained
 
     def _topic_with_remote_records(self) -> str | None:
-        """Returns a topic of the queue whose next records are in tiered storage, so that a fetch may come too early."""
+        """Returns a topic of the queue whose next records are in tiered storage, where an empty fetch does not mean the
+        end.
+        """
         try:
             positions = positions_of(self._cluster, self._queue.group, SHARE)
             unread = {
@@ -143,8 +150,10 @@ class ShareReadLoop(ReadLoop):
 
 
 def ensure_share_group(client: Client, group: str, partitions: Collection[TopicPartition], where: OffsetSpec) -> None:
-    """Creates a missing share group at the given offsets, and gives an existing one those that it lacks, as for a topic
-    that was created again. A member would otherwise start at the end."""
+    """Creates the share group if it is missing, and sets its start offset to `where` in partitions where it has none.
+
+    Otherwise a member would start at the end, for example in a topic that was created again.
+    """
     found = find_group(client, group)
     if found is not None and found.type != SHARE:
         raise ClientError(f"Group {group} is a {found.type} group: a queue needs a share group, under another name")

@@ -1,6 +1,6 @@
-"""Lets the topic's max.message.bytes decide which records `produce` writes, instead of librdkafka's own limit.
+"""Checks the records of `produce` against the topic's max.message.bytes, instead of librdkafka's own size limit.
 
-That setting limits a whole batch, and librdkafka, unlike Java's producer, never splits a batch that is refused.
+That setting limits a whole batch, and librdkafka, unlike Java's producer, never splits a batch that is rejected.
 """
 
 from __future__ import annotations
@@ -14,11 +14,13 @@ from commands.records.topic_settings import MAX_MESSAGE_BYTES, TopicSettings
 from common.escaping import escape
 
 REQUEST_BYTES_MAX: Final = 1_000_000_000
-"""The highest limit that librdkafka allows."""
+"""The highest value that librdkafka allows for message.max.bytes."""
 _JAVA_BATCH_BYTES: Final = 16_384
 _DEFAULT_LIMIT_BYTES: Final = 1_048_588
 _MIN_OVERHEAD_BYTES: Final = 68
-"""A batch's header, and the other fields of a record. Those have variable lengths."""
+"""The fewest bytes that a batch with one record needs beyond its data: the batch header and the record's other
+fields.
+"""
 _MAX_OVERHEAD_BYTES: Final = 100
 _MAX_HEADER_OVERHEAD_BYTES: Final = 10
 
@@ -29,12 +31,19 @@ class SizeLimits:
         self._is_compressed = is_compressed
 
     def choose_batch_bytes(self, topic: str) -> int:
-        """Without the topic's limit, it is Java's default, with which every topic in use has to cope."""
+        """Returns the batch.size for a topic: its max.message.bytes, or Java's default batch size if that cannot be
+        read.
+
+        Every topic in use has to accept batches of Java's default size.
+        """
         limit = self._read_limit(topic)
         return _JAVA_BATCH_BYTES if limit is None else max(limit, 1)
 
     def check(self, topic: str, record: ProducerRecord) -> bool:
-        """Raises ClientError if the record is too large. Returns whether it may be, which only the broker knows."""
+        """Checks a record against the topic's size limit, and raises ClientError if it is certainly too large.
+
+        Returns True if the record might be too large, which only the broker can decide.
+        """
         size = len(record.value or b"") + len(record.key or b"")
         for name, value in record.headers:
             size += len(name) + len(value or b"")

@@ -26,7 +26,7 @@ from protocol.records.fetched import Fetched, batches_of
 T = TypeVar("T")
 
 TIMES: Final = Settings(request_timeout_s=5, keeps_trying=True)
-"""The read loop retries forever, and checks for Ctrl-C between attempts."""
+"""The client settings for reading without a group: retry forever, in short attempts so that Ctrl-C is noticed."""
 INT_MAX: Final = 2**31 - 1
 _RESETS: Final = {
     "latest": LATEST,
@@ -44,7 +44,7 @@ class ReadRefusedError(RefusedError):
 
 
 class Failure(NamedTuple):
-    """An error, or the end of a partition, with the methods that the library's messages have."""
+    """An error or an end-of-partition event, with the same methods as a librdkafka message."""
 
     partition_of: TopicPartition
     offset_of: int
@@ -65,7 +65,7 @@ class Failure(NamedTuple):
 
 class StandaloneConsumer:
     def __init__(self, client: Client, settings: Mapping[str, Any]) -> None:
-        """`settings` are those of the library."""
+        """Creates a consumer that reads through `client`. `settings` is a librdkafka consumer configuration."""
         self._reader = Reader(client, _fetch_config(settings), warn)
         self._checks_crc = settings.get("check.crcs") == "true"
         self._reset = _choice(settings, "auto.offset.reset", _RESETS)

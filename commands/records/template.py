@@ -1,6 +1,6 @@
-"""Formats such as `%k %v\\n`: how records are printed, and how they are read. kcat and rpk have the same ones.
+"""Parses record templates such as `%k %v\\n`, the `--format` syntax that kcat and rpk also use.
 
-This file reads the format itself. `printer.py` prints records by it, and `scanner.py` finds them in a stream.
+`printer.py` prints records by a template, and `scanner.py` parses them from a stream.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from client.errors import ClientError
 
 
 class TemplateError(ClientError):
-    """A format cannot be used."""
+    """Raised for a `--format` template that is invalid, or too ambiguous to parse input with."""
 
 
 class Item(StrEnum):
@@ -36,7 +36,7 @@ TEXTS: Final = {Item.TOPIC, Item.KEY, Item.VALUE}
 SIZE_OF: Final = {Item.KEY_SIZE: Item.KEY, Item.VALUE_SIZE: Item.VALUE}
 
 _ALIASES: Final = {"s": "v", "S": "V", "d": "T"}
-"""Alternative letters: kcat's, and rpk's for the timestamp."""
+"""Alternative field letters from kcat and rpk, each with the letter that it stands for."""
 _KCATS_SIZE: Final = "R"
 """kcat's letter for the size of the value in four bytes."""
 
@@ -55,12 +55,12 @@ class Text(NamedTuple):
 class Field(NamedTuple):
     item: Item
     form: str = ""
-    """The default is raw bytes for text, and decimal for numbers."""
+    """The field's encoding, such as `hex` or `big32`. Empty means raw bytes for text, and decimal for numbers."""
 
 
 class Headers(NamedTuple):
     parts: tuple[Part, ...] | None
-    """How each is printed; None stands for `name=value,name=value`."""
+    """The template for each header, or None for the default `name=value,name=value`."""
 
 
 Part: TypeAlias = Text | Field | Headers
@@ -71,7 +71,7 @@ _IN_HEADERS: Final = {Item.KEY, Item.VALUE, Item.KEY_SIZE, Item.VALUE_SIZE}
 
 
 def parse_template(text: str) -> tuple[Part, ...]:
-    """Reads a format. Raises TemplateError."""
+    """Parses a template such as `%k %v\\n` into its parts. Raises TemplateError if it is invalid."""
     parts = tuple(_join_literals(_parts(text)))
     if not parts:
         raise TemplateError("the format is empty")

@@ -32,11 +32,14 @@ class Stream(Source, Protocol):
         """Skips `mark` if the input continues with it, and returns whether it did."""
 
     def peek(self, size: int, /) -> bytes:
-        """Returns up to `size` bytes without consuming them. It waits only for the first."""
+        """Returns up to `size` bytes without consuming them. Blocks only until one byte is available."""
 
 
 def as_utf8(stream: Stream, charset: str | None, *, is_text: bool) -> Source:
-    """A byte order mark overrides `charset`. If the input `is_text`, UTF-16 needs no mark. Raises ClientError."""
+    """Returns a source that yields the stream's content in UTF-8. A byte order mark overrides `charset`.
+
+    With `is_text`, UTF-16 is detected without a mark, and a known binary file format raises ClientError.
+    """
     # A plain line may be binary, and begin with the zero bytes of a UTF-32 mark.
     marks = (each for each in _MARKS if is_text or each[0][0])
     encoding = next((name for mark, name in marks if stream.skip(mark)), charset)
@@ -50,7 +53,7 @@ def as_utf8(stream: Stream, charset: str | None, *, is_text: bool) -> Source:
 
 
 def lines_of(source: Source) -> Iterator[bytes]:
-    """Yields the lines with their ends. Raises ClientError."""
+    """Yields the input's lines with their line ends. Raises ClientError for a line that is too long."""
     while line := source.until(b"\n", RECORD_BYTES_MAX):
         if len(line) == RECORD_BYTES_MAX:
             raise ClientError(f"The input has a line of more than {RECORD_BYTES_MAX >> 20} MB")

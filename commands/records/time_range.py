@@ -13,7 +13,7 @@ from admin.records import LOG_APPEND_TIME
 from protocol.ids import TopicPartition
 
 LOOKAHEAD_BYTES: Final = 32 << 20
-"""The partitions share this much."""
+"""How much data to read past the end of a time range in search of out-of-order records, shared among all partitions."""
 PARTITION_BYTES_MIN: Final = 1 << 20
 RECORD_OVERHEAD_BYTES: Final = 100
 
@@ -23,7 +23,10 @@ def lookahead_of(partition_count: int) -> int:
 
 
 class TimeStart:
-    """Skips the records before the first one of a time. A broker's offset for it can be that of a marker."""
+    """Skips each partition's records until the first one at or after a start time.
+
+    The broker's offset for that time is not enough, because it can be the offset of a transaction marker.
+    """
 
     def __init__(self, since_ms: int) -> None:
         self._since_ms = since_ms
@@ -41,12 +44,18 @@ class TimeStart:
 
 class TimeRange:
     def __init__(self, since_ms: int | None, until_ms: int, lookahead_bytes: float) -> None:
-        """A partition ends after `lookahead_bytes` without a record of the range. With 0, no record is skipped."""
+        """Selects records from `since_ms` up to, but not including, `until_ms`.
+
+        A partition ends after `lookahead_bytes` without a record in the range. With 0, it ends at the first record
+        outside.
+        """
         self.until_ms = until_ms
         self._since_ms = -(1 << 63) if since_ms is None else since_ms
         self._lookahead_bytes = lookahead_bytes
         self._skipped_bytes: dict[TopicPartition, int] = {}
-        """Since the last record of the range, in each partition that has had a later record."""
+        """The bytes read since the last record in the range, for each partition that has had a record past the
+        range.
+        """
         self.incomplete: set[TopicPartition] = set()
         """The partitions that have ended although their unread part may have records of the range."""
 

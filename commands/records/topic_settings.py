@@ -23,7 +23,7 @@ class TopicSettings:
         self._settings: dict[str, Mapping[str, str]] = {}
 
     def get(self, topic: str) -> Mapping[str, str]:
-        """Returns no settings if they cannot be read."""
+        """Returns a topic's size and retention settings, cached. The result is empty if they cannot be read."""
         if topic not in self._settings:
             self.refresh(topic)
         return self._settings[topic]
@@ -38,7 +38,10 @@ class TopicSettings:
 
 
 def is_allowed(client: Client, topic: str, operation: Operation) -> bool:
-    """A denied request would appear in the audit log and in `doctor`, for each run of the command."""
+    """Whether the user may perform an operation on a topic, according to the metadata. True if that is unknown.
+
+    Simply trying would put a denied request into the audit log and into `doctor` for each run of the command.
+    """
     request = MetadataRequest(
         topics=[MetadataRequest.MetadataRequestTopic(name=topic)],
         allow_auto_topic_creation=False,

@@ -19,7 +19,7 @@ from protocol.errors import ErrorCode
 SLICE_S: Final = 0.2
 """The longest wait for deliveries inside librdkafka, which delays Ctrl-C."""
 EXPLAIN_AFTER_WAITS: Final = 5
-"""After this many waits, an interrupted command prints why it is still running."""
+"""The number of waits of `SLICE_S` after which an interrupted command prints why it is still running."""
 ROOM_POLL_S: Final = 0.01
 RECORD_OVERHEAD_BYTES: Final = 10
 METADATA_TIMEOUT_S: Final = 5
@@ -35,7 +35,7 @@ class RecordRejectedError(ClientError):
 
 class Writer:
     def __init__(self, settings: Mapping[str, Any], on_delivery: Callable[[Any, Any], None]) -> None:
-        """`on_delivery` receives an error or None, and the message, once a record's outcome is known."""
+        """Creates the producer. `on_delivery` is called for each record with its error or None, and its message."""
         self._on_delivery = on_delivery
         self._refusal = ""
         """The last authentication or authorization failure."""
@@ -45,7 +45,7 @@ class Writer:
         """The records without an outcome. librdkafka's own count includes queued events, such as connection errors."""
         self.window = SendWindow()
         self._topic = ""
-        """Where the last record goes."""
+        """The topic of the most recently written record."""
         self.stopped_by: int | None = None
         """The signal that discarded the pending records."""
         self._settings = {_BATCH_BYTES: _DEFAULT_BATCH_BYTES, **settings, "error_cb": self._on_error}
@@ -56,21 +56,29 @@ class Writer:
             return library().Producer(self._settings)
 
     def limit_batches(self, size_bytes: int) -> None:
-        """librdkafka's settings are fixed, so this may take a new producer. The old one finishes first, which keeps
-        the records in order."""
+        """Lowers the producer's batch.size to at most `size_bytes`.
+
+        librdkafka's settings are fixed, so this creates a new producer. The old one finishes first, to keep records in
+        order.
+        """
         if size_bytes < self._settings[_BATCH_BYTES]:
             self.wait_for_outcomes()
             self._settings[_BATCH_BYTES] = size_bytes
             self._producer = self._create_producer()
 
     def wait_for_outcomes(self) -> None:
-        """Unlike `flush`, it leaves the signal handlers alone, because more records follow."""
+        """Waits until every queued record is written or has failed. Unlike `flush`, leaves the signal handlers
+        alone.
+        """
         with self._translate_errors():
             while self._pending and self._producer.flush(SLICE_S):
                 self._drop_refused()
 
     def wait_for_room(self, is_stopping: Callable[[], object]) -> None:
-        """Call it while `window.is_full`, or later records would time out in the queue on a slow link."""
+        """Waits until the send window has room, or `is_stopping` returns true.
+
+        Call it whenever `window.is_full`, or later records would time out in the queue on a slow link.
+        """
         with self._translate_errors():
             while self.window.is_full and not is_stopping():
                 self._producer.flush(ROOM_POLL_S)  # Unlike `poll`, it does not wait for linger.ms.

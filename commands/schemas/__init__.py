@@ -1,1 +1,3 @@
-"""The parts that `schema`, `produce` and `consume` share: locating the registry, and reading schema files."""
+"""Schema Registry helpers that `schema`, `produce` and `consume` share. Start with `locator.py`, which finds the
+registry.
+"""

@@ -21,7 +21,7 @@ from client.schemas.registry import AnnotatedVersion, Registry, context_prefix
 
 IMPORT: Final = "IMPORT"
 SUBJECTS_AT_ONCE: Final = 16
-"""So many are in IMPORT mode at a time."""
+"""The most subjects that are in IMPORT mode at the same time."""
 
 
 class VersionKey(NamedTuple):
@@ -61,7 +61,9 @@ def _list_versions(registry: Registry, subjects: list[str], *, deleted: bool) ->
 
 class SchemaCopy:
     def __init__(self, source: Registry, destination: Registry) -> None:
-        """Plans the copy, and writes nothing. Raises ClientError."""
+        """Compares two registries and plans the copy, without writing anything. Raises ClientError if one cannot be
+        read.
+        """
         try:
             self.source = RegistrySnapshot(source)
         except ClientError as error:
@@ -74,12 +76,16 @@ class SchemaCopy:
         will_be_live = self._destination.live.union(self.imports)
         self.deletions = [key for key in reversed(order) if key in will_be_live and key not in self.source.live]
         self.settings = self._changed_settings()
-        """By subject or context. None stands for the whole registry."""
+        """The settings to change in the destination, by subject or context. The key None stands for the whole
+        registry.
+        """
         self.modes = destination.map_by_key(lambda subject: destination.mode(subject) or "", self.source.subjects)
         self.conflicts = [*self._version_conflicts(), *self._unusable_schemas(), *self._read_only_subjects()]
 
     def apply(self) -> None:
-        """Raises ClientError."""
+        """Imports the planned versions, then applies the soft deletions and settings. Raises ClientError if a request
+        fails.
+        """
         assert not self.conflicts
         registry = self._destination.registry
         for batch in self._batches():
@@ -112,7 +118,7 @@ class SchemaCopy:
                     raise ClientError(f"{registry.url} gave {key} the id {given} instead of {version.id}")
 
     def _in_dependency_order(self) -> list[VersionKey]:
-        """Each version follows its references, and the earlier versions of its subject."""
+        """Returns the source's versions, each after its references and after the earlier versions of its subject."""
         versions = self.source.versions
         graph = TopologicalSorter({key: self.source.references(key) for key in versions})
         for earlier, later in pairwise(versions):
@@ -163,8 +169,11 @@ class SchemaCopy:
                 yield f"{subject} has the mode {mode} in the destination"
 
     def _changed_settings(self) -> dict[str | None, dict[str, Any]]:
-        """A context's defaults are copied only if they affect no other subject of the destination. Otherwise each
-        copied subject gets them as its own settings."""
+        """Returns the settings that must change in the destination, by subject or context.
+
+        A context's defaults are copied only if they affect no other subject of the destination. Otherwise each copied
+        subject gets them as its own settings.
+        """
         source = self.source.registry
         destination = self._destination.registry
         shared = set(map(context_prefix, {*self._destination.subjects} - {*self.source.subjects}))
@@ -187,7 +196,7 @@ def _differences(wanted: dict[str, Any], present: dict[str, Any]) -> dict[str, A
 
 @contextmanager
 def _deferred_signals() -> Iterator[None]:
-    """Ctrl-C ends a command at once, which would leave a subject in IMPORT mode."""
+    """Delays SIGINT, SIGTERM and SIGHUP until the block ends, so that Ctrl-C cannot leave a subject in IMPORT mode."""
     before = signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGINT, signal.SIGTERM, signal.SIGHUP))
     try:
         yield
@@ -197,7 +206,9 @@ def _deferred_signals() -> Iterator[None]:
 
 @contextmanager
 def _import_mode(registry: Registry, subject: str) -> Iterator[None]:
-    """Only this subject changes its mode, so that applications can keep using the others."""
+    """Puts one subject into IMPORT mode for the duration of the block. Applications can keep using the other
+    subjects.
+    """
     if registry.mode(subject) == IMPORT:
         yield
         return

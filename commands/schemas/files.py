@@ -21,7 +21,10 @@ _CONTAINER: Final = b"Obj\x01"
 
 
 def read_schema(file: str, schema_type: str | None = None) -> Definition:
-    """The language is `schema_type`, or else follows from the text or the file extension. Raises ClientError."""
+    """Reads a schema from a file, or from standard input for `-`. Raises ClientError if that fails.
+
+    The schema's type is `schema_type`, or else is detected from the text or the file extension.
+    """
     text = _text_of(file)
     printed = _unwrap_schema(text)
     if printed is not None:
@@ -56,7 +59,10 @@ def _text_of(file: str) -> str:
 
 
 def _unwrap_schema(text: str) -> Definition | None:
-    """Returns the schema in `{"schema": "..."}`. No schema has that field without `type` or a keyword beside it."""
+    """Returns the schema inside a registry response of the form `{"schema": "..."}`, or None for any other text.
+
+    No real schema has that field without `type` or a keyword beside it.
+    """
     try:
         return None if language_of(text) else msgspec.json.decode(text, type=Definition)
     except (msgspec.DecodeError, RecursionError):

@@ -22,9 +22,9 @@ if TYPE_CHECKING:
 class CheckedImports(NamedTuple):
     schema: Schema
     definition: Definition | None
-    """With its references; None if the registry lacks one of them."""
+    """The schema's definition with its references, or None if an import is not registered yet."""
     reasons: list[str]
-    """Why the subjects of the imports would refuse them."""
+    """The reasons why the imported files are incompatible with their subjects."""
 
 
 def require_references(file: str, definition: Definition) -> None:
@@ -42,17 +42,23 @@ def require_references(file: str, definition: Definition) -> None:
 
 class ImportRegistrar:
     def __init__(self, registry: Registry, folders: Sequence[str], subject: str, given: Sequence[Reference]) -> None:
-        """The imports go into the context of `subject`. An import that is `given` a reference is not read."""
+        """Prepares to read imports from `folders`, and to register them in the context of `subject`.
+
+        An import that already has a reference in `given` is taken from the registry instead of from a file.
+        """
         self._registry = registry
         self._folders = folders
         self._context = context_prefix(subject)
         self._references = {each.name: each for each in given}
         self._parsed: dict[str, Schema] = {}
         self._files: dict[str, tuple[str, Definition, Schema]] = {}
-        """By import path, dependencies first."""
+        """The file name, definition and parsed schema of each imported file, by import path, dependencies first."""
 
     def register_imports(self, file: str, definition: Definition, *, normalize: bool) -> Definition:
-        """Returns the definition with its references. A missing or invalid file fails before any is registered."""
+        """Registers the files that a .proto file imports, and returns its definition with references to them.
+
+        A missing or invalid file fails before any is registered.
+        """
         schema = self._parse(file, definition, ())
         for path, (name, imported, parsed) in self._files.items():
             self._references[path] = self._register(path, name, self._with_references(imported, parsed), normalize)

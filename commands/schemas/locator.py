@@ -56,7 +56,7 @@ def named_url(options: argparse.Namespace) -> str | None:
 
 
 def registry_of(options: argparse.Namespace, timeout_s: float = 30.0, *, is_dry_run: bool = False) -> Registry:
-    """Returns a client. Raises ClientError if no registry is known."""
+    """Returns a client for the Schema Registry that the command should use. Raises ClientError if none is known."""
     from client.schemas.access import access_of
     from client.schemas.registry import Registry
 

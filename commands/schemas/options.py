@@ -19,7 +19,7 @@ def add_type(parser: argparse._ActionsContainer) -> None:
 
 
 def add_encoding(parser: argparse.ArgumentParser) -> None:
-    """Adds the options of `produce`."""
+    """Adds the options with which `produce` chooses the schemas of keys and values."""
     group = parser.add_argument_group("schemas", "With one of these, the input is JSON and the record has a schema.")
     group.add_argument("--encode", action="store_true", help="values have the latest schema of TOPIC-value")
     for prefix, part in (("--", "value"), ("--key-", "key")):

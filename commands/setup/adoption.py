@@ -19,7 +19,7 @@ from storage.files import DiskFiles
 
 
 def check_source(source: Path) -> tuple[str, int]:
-    """Checks that the folder has a whole, stopped cluster. Returns the ids of the cluster and the node."""
+    """Checks that a data folder holds a complete, stopped single-node cluster. Returns its cluster id and node id."""
     identity = read_identity(source)
     if identity is None or identity.cluster_id is None or identity.node_id is None:
         raise SetupError(f"{source} has no meta.properties of a node: name the data folder of `barnabas serve`")
@@ -47,7 +47,7 @@ def plan_adoption(setup: NodeSetup, source: Path) -> None:
 
 
 def _copy(source: Path, data: Path) -> None:
-    """The copy gets its name only when it is complete and synced."""
+    """Copies a node's data folder to `data`, under a temporary name until the copy is complete and synced."""
     files = DiskFiles()
     partial = data.with_name(f".{data.name}.copying")
     if partial.exists():

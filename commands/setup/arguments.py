@@ -206,19 +206,21 @@ def _add_yes(parser: argparse.ArgumentParser) -> None:
 
 
 def _parse_text(text: str) -> str:
-    """An unset shell variable must not count as an omitted option."""
+    """Rejects an empty option value, so that an unset shell variable does not count as an omitted option."""
     if not text.strip():
         raise argparse.ArgumentTypeError("it is empty")
     return text
 
 
 def _parse_backup_url(text: str) -> str:
-    """The cluster key and the settings hold only text, so the bytes of a name that is not UTF-8 are percent-encoded."""
+    """Parses a backup URL, percent-encoding any bytes that are not UTF-8, since the cluster key and settings hold only
+    text.
+    """
     return re.sub("[\udc80-\udcff]", lambda byte: f"%{ord(byte[0]) & 0xFF:02X}", _parse_text(text))
 
 
 def parse_retention(text: str) -> int:
-    """Returns milliseconds, or -1 for no limit."""
+    """Parses a retention such as `7d` or `forever` into milliseconds, or -1 for no limit."""
     text = text.strip()
     if text.lower() in ("forever", "-1"):
         return -1

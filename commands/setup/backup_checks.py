@@ -1,4 +1,4 @@
-"""Compares a host's backup with the running cluster's, and waits until it works."""
+"""Checks that this host's backup settings match the running cluster's, and waits until the backup works."""
 
 from __future__ import annotations
 
@@ -27,7 +27,10 @@ FIRST_POINT_S: Final = 60.0
 
 
 def check_same_history(setup: NodeSetup, latest: PointHeader) -> None:
-    """`latest` is in the store to which the backup is about to move. The cluster would be fenced out of another's."""
+    """Raises SetupError if the new backup URL holds another history of this cluster, from before or after a restore.
+
+    `latest` is the newest point at that URL. The cluster would be fenced from writing to such a backup.
+    """
     settings = read_stored_settings(setup.node) or {}
     if latest.generation not in (settings.get(GENERATION) or setup.key.cluster_id, settings.get(TAKE_OVER)):
         raise SetupError(
@@ -38,7 +41,10 @@ def check_same_history(setup: NodeSetup, latest: PointHeader) -> None:
 
 
 def check_agreement(setup: NodeSetup, cluster: Membership, known: Sequence[ClusterKey]) -> bool:
-    """Returns whether all other nodes run with this host's backup. Its store then loses any marker."""
+    """Whether all other nodes are running with this host's backup URL and secret.
+
+    If they are, an outdated marker that says the backup has moved is removed from its store.
+    """
     installation, key = setup.installation, setup.key
     others = [each for each in cluster.members.values() if each.id % NODE_IDS_APART != setup.node.id]
     if differing := [each.id for each in others if each.is_serving and not read_reported(each.settings).matches(key)]:
@@ -56,7 +62,9 @@ def check_agreement(setup: NodeSetup, cluster: Membership, known: Sequence[Clust
 
 
 def wait_for_backup(client: Client, node_id: int, nodes: Collection[int]) -> None:
-    """Waits for as long as the nodes upload records for the next point."""
+    """Waits until the backup reports the state ok. The timeout restarts while the nodes upload data for the next
+    point.
+    """
     uploaded_bytes = 0
     points: set[int] = set()
 

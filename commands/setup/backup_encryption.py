@@ -1,6 +1,6 @@
-"""`init --encrypt-backup`: gives the cluster key a secret, and tells the owner what that protects.
+"""`init --encrypt-backup`: adds a backup secret to the cluster key, and tells the owner what is encrypted.
 
-A URL never changes its secret. Only a return to an earlier, plain backup removes the secret from a key.
+The secret of a backup URL never changes. Only a return to an earlier, unencrypted backup removes the secret from a key.
 """
 
 from __future__ import annotations
@@ -31,7 +31,10 @@ def apply_option(
     options: argparse.Namespace,
     given: GivenSecret | None = None,
 ) -> ClusterKey:
-    """Returns the key with the secret for its URL. The option makes a new one, unless the URL has the key's already."""
+    """Applies --encrypt-backup, and returns the cluster key with the secret for its backup URL.
+
+    A new secret is created, or taken from `given`, unless the backup at that URL already uses the key's secret.
+    """
     if not options.encrypt_backup:
         return key
     if key.backup_url is None:
@@ -57,7 +60,10 @@ def apply_option(
 
 
 def check_change(setup: NodeSetup, old_key: ClusterKey) -> None:
-    """For a cluster that has run with `old_key`."""
+    """Checks that a cluster that has run with `old_key` can change to the new backup secret.
+
+    Replacing a secret needs confirmation. Turning encryption on requires that all nodes support it.
+    """
     if setup.key.backup_secret == old_key.backup_secret:
         return
     if old_key.backup_secret is not None:
@@ -78,7 +84,7 @@ def check_change(setup: NodeSetup, old_key: ClusterKey) -> None:
 
 
 def describe_encryption(installation: Installation, key: ClusterKey) -> list[str]:
-    """Returns the summary's lines."""
+    """Returns the lines of the command's summary that say whether the backup and tiered segments are encrypted."""
     if key.backup_secret is None:
         return []
     lines = ["Backup    It is encrypted. Its secret is in the key, and nobody can restore it without that."]

@@ -1,4 +1,6 @@
-"""The marker in a store that the backup has left. Without it, an older key would restore outdated records.
+"""Writes and reads the marker that says a backup has moved to another URL.
+
+Without the marker in the old store, an older copy of the cluster key would restore outdated records.
 
 The store to which the cluster writes has no marker. Only the setup commands change markers, so a fork or a read-only
 restore never marks its source.
@@ -27,7 +29,7 @@ from storage.backup.envelope import read_secret_id
 from storage.remote.errors import ObjectNotFoundError
 
 MOVES_MAX: Final = 16
-"""How many markers in a row are followed."""
+"""The longest chain of moved-backup markers that is followed."""
 
 
 def read_marker(installation: Installation, key: ClusterKey) -> str | None:
@@ -54,7 +56,9 @@ def read_store_state(installation: Installation, key: ClusterKey, known: Sequenc
 
 
 def follow_markers(installation: Installation, key: ClusterKey, known: Sequence[ClusterKey]) -> Iterator[ClusterKey]:
-    """Yields a key for each later backup, as far as the known keys can read the markers."""
+    """Yields a cluster key for each URL to which the backup has moved in turn, as far as `known` keys can read the
+    markers.
+    """
     seen = {key.backup_url}
     with suppress(SetupError):
         while len(seen) <= MOVES_MAX and (url := read_marker(installation, key)) and url not in seen:
@@ -73,14 +77,16 @@ def check_not_moved(installation: Installation, key: ClusterKey, known: Sequence
 
 
 def list_left_backups(installation: Installation, key: ClusterKey, known: Sequence[ClusterKey]) -> list[ClusterKey]:
-    """Returns the other backups that the known keys name, or that markers lead to."""
+    """Returns a key for each backup other than the current one: those in the `known` keys, and those their markers lead
+    to.
+    """
     named = {each.backup_url: each for each in (*known, key) if each.backup_url}
     later = {each.backup_url: each for start in named.values() for each in follow_markers(installation, start, known)}
     return [each for url, each in (later | named).items() if url != key.backup_url]
 
 
 def record_move(installation: Installation, key: ClusterKey, left: Sequence[ClusterKey]) -> None:
-    """Makes the key's backup the only one without a marker."""
+    """Marks the backups in `left` as moved to the URL of `key`, and removes any such marker at that URL."""
     for old in left:
         try:
             _write_marker(installation, old, str(key.backup_url))

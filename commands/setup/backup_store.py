@@ -34,7 +34,7 @@ from storage.remote.object_store import ObjectStore
 
 
 def apply_backup_options(key: ClusterKey, options: argparse.Namespace) -> ClusterKey:
-    """Returns the key with the URL and the credentials that the user has given."""
+    """Returns the cluster key with the backup URL and credentials from the command line or the environment."""
     given: str | None = getattr(options, "backup", None)
     url = given or key.backup_url
     if url is None:
@@ -59,7 +59,9 @@ def apply_backup_options(key: ClusterKey, options: argparse.Namespace) -> Cluste
 
 
 def _check_names(file: Path, variables: dict[str, str], prefix: str | None) -> None:
-    """A store ignores a misspelt variable, and then looks for the machine's cloud role."""
+    """Checks the variable names in a credentials file. A store would ignore a misspelt one, and try the machine's cloud
+    role.
+    """
     if prefix and not any(name.startswith(prefix) for name in variables):
         warn(f"{file} has no credentials for this store: their names begin with {prefix}")
     missing = {"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"} - variables.keys()
@@ -75,7 +77,7 @@ def _parse(url: str) -> StoreLocation:
 
 
 def find_folder(key: ClusterKey) -> Path | None:
-    """Returns the folder of a backup that is not in a bucket."""
+    """Returns the folder of a `file://` backup, or None if the key has no backup or it is in a bucket."""
     location = _parse(key.backup_url) if key.backup_url else None
     return Path(location.bucket) if location is not None and location.scheme == "file" else None
 
@@ -88,7 +90,10 @@ def open_backup(installation: Installation, key: ClusterKey) -> Iterator[ObjectS
 
 @contextmanager
 def open_raw_store(installation: Installation, key: ClusterKey) -> Iterator[ObjectStore]:
-    """Opens the store with the variables that the node will have, because the caller's own would prove nothing."""
+    """Opens the backup's object store without encryption, and turns its errors into SetupError.
+
+    It uses the environment that the node will have, because success with the caller's own would prove nothing.
+    """
     assert key.backup_url is not None
     if (folder := find_folder(key)) is not None and not folder.is_dir():
         raise SetupError(f"the backup's folder {folder} does not exist: mount or create it")
@@ -116,7 +121,9 @@ def _describe_secret_error(key: ClusterKey, error: BackupSecretError) -> str:
 
 
 def find_secret_problem(installation: Installation, key: ClusterKey) -> str | None:
-    """Raises SetupError if the store cannot be read."""
+    """Returns why the key's backup secret does not match its backup, or None. Raises SetupError if the store is
+    unreadable.
+    """
     with open_backup(installation, key) as store:
         try:
             check_secret(store)
@@ -153,7 +160,10 @@ def _set_environment(variables: dict[str, str]) -> None:
 
 
 def read_latest_point(installation: Installation, key: ClusterKey) -> PointHeader | None:
-    """Raises SetupError if the store cannot be read, or has the backup of another cluster."""
+    """Returns the header of the backup's newest point, or None if it has none.
+
+    Raises SetupError if the store cannot be read, or has the backup of another cluster.
+    """
     with open_backup(installation, key) as store:
         check_secret(store)
         latest = Chain(store).latest()

@@ -1,4 +1,4 @@
-"""Gives a node the settings of its cluster, and those of `--settings`.
+"""Copies the cluster's settings, and those of `--settings`, into a node's server.properties.
 
 `rules/settings.py` and `rules/security.py` decide which.
 """
@@ -59,7 +59,10 @@ def ask_for_settings(client: Client, broker: int) -> ClusterSettings:
 
 
 class SettingsPlanner:
-    """One of its `plan_` methods runs before `NodeSetup.plan_files`, whose plan then shows the settings."""
+    """Decides which cluster settings and `--settings` values go into a node's server.properties.
+
+    Call one of its `plan_` methods before `NodeSetup.plan_files`, whose plan then shows the settings.
+    """
 
     def __init__(self, setup: NodeSetup, given: GivenSettings | None) -> None:
         self._setup = setup
@@ -76,8 +79,11 @@ class SettingsPlanner:
         self._given = {name: value for name, value in entries.items() if name not in reserved}
 
     def plan_new_member(self, reported: Mapping[int, ClusterSettings]) -> None:
-        """`reported` has the settings of the running nodes, or of those in the backup. Without any, only
-        `--settings` applies."""
+        """Plans the settings of a node that is new to the cluster.
+
+        `reported` has the settings of the running nodes, or of the nodes in the backup. If it is empty, only
+        `--settings` applies.
+        """
         nodes = self._compare(reported)
         if not nodes:
             self._apply(self._present or self._generated)
@@ -87,7 +93,10 @@ class SettingsPlanner:
             self._apply(rules.build_new_file(self._generated, merge_settings(nodes)))
 
     def plan_rejoin(self, reported: Mapping[int, ClusterSettings]) -> None:
-        """The cluster may be waiting for this node, so nodes that disagree never stop it."""
+        """Plans the settings of a node that returns to its cluster.
+
+        Conflicts among the other nodes' settings only cause warnings, because the cluster may be waiting for this node.
+        """
         if self._present:
             self._keep_file(reported)
             return
@@ -117,7 +126,10 @@ class SettingsPlanner:
         return {node: rules.adapt_settings(each, self._generated, listeners) for node, each in reported.items()}
 
     def _apply(self, settings: ClusterSettings) -> dict[str, str]:
-        """Returns the contents of the file with `--settings`. If it raises SetupError, it has planned nothing."""
+        """Plans `settings` plus `--settings` as the node's server.properties, and returns the result.
+
+        If the result is invalid, raises SetupError without planning anything.
+        """
         before = self._present or self._generated
         given, warnings = self._select_given(settings)
         after = rules.apply_given(settings, given)

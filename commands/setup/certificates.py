@@ -21,7 +21,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 VALID_FROM: Final = datetime(2000, 1, 1, tzinfo=UTC)
-"""Long ago, so that a machine whose clock is behind accepts a new certificate."""
+"""The start of each certificate's validity. It is long ago, so that a machine whose clock is behind accepts it."""
 LIFETIME: Final = timedelta(days=36525)
 
 
@@ -31,7 +31,7 @@ class Authority(NamedTuple):
 
     @property
     def pem(self) -> str:
-        """The certificate, without the key."""
+        """The CA's certificate in PEM format, without its private key."""
         return self.certificate.public_bytes(Encoding.PEM).decode()
 
     def encode(self) -> tuple[bytes, bytes]:
@@ -39,7 +39,9 @@ class Authority(NamedTuple):
         return self.certificate.public_bytes(Encoding.DER), private_key
 
     def issue(self, name: str, host: str | None = None) -> str:
-        """Returns a PEM key store. Without a host, only a client can use it."""
+        """Issues a certificate, and returns it with its key as a PEM key store. Without a `host`, only a client can use
+        it.
+        """
         return self.issue_for_hosts(name, [] if host is None else [host])
 
     def issue_for_hosts(self, name: str, hosts: Sequence[str]) -> str:
@@ -77,7 +79,7 @@ def build_authority(common_name: str, key: ec.EllipticCurvePrivateKey) -> Author
 
 
 def decode_authority(certificate: bytes, private_key: bytes) -> Authority:
-    """Raises ValueError."""
+    """Loads a CA from its DER certificate and private key. Raises ValueError if they are damaged or do not match."""
     parsed = x509.load_der_x509_certificate(certificate)
     key = load_der_private_key(private_key, None)
     if not isinstance(key, ec.EllipticCurvePrivateKey) or key.public_key() != parsed.public_key():
@@ -104,7 +106,9 @@ def list_hosts(certificate: x509.Certificate) -> list[str]:
 def _begin_certificate(
     subject: x509.Name, key: ec.EllipticCurvePrivateKey, issuer: x509.Name, issuer_key: ec.EllipticCurvePrivateKey
 ) -> x509.CertificateBuilder:
-    """Adds the extensions that strict verifiers demand, such as that of Python 3.13."""
+    """Returns a certificate builder with the validity and the extensions that strict verifiers, like Python 3.13,
+    demand.
+    """
     is_authority = key is issuer_key
     usage = x509.KeyUsage(
         digital_signature=not is_authority,

@@ -80,7 +80,7 @@ def _set_up_client(installation: Installation, client: Client, options: argparse
 def _plan_acls(
     plan: Plan, client: Client, options: argparse.Namespace, *, is_new: bool, updates_folder: bool
 ) -> set[Rule]:
-    """Returns the rules that the user has afterwards."""
+    """Plans the changes to a client's ACLs, and returns the rules that the client will have afterwards."""
     name: str = options.name
     acls = describe_acls(client, EVERYTHING)
     present = client_acls.find_rules(acls, name)
@@ -141,7 +141,9 @@ def _change_acls(client: Client, name: str, before: Set[Rule], after: Set[Rule])
 
 
 def _check_name(installation: Installation, client: Client, name: str) -> bool:
-    """Returns whether this command has created the user. Raises SetupError if the name is someone else's."""
+    """Whether the user exists and was created by `barnabas client`. Raises SetupError if the name belongs to another
+    user.
+    """
     passwords = describe_passwords(client, [name]).get(name)
     if passwords and is_generated_password(passwords):
         return True

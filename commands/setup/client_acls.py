@@ -27,7 +27,7 @@ def _match_name(kind: ResourceType, name: str) -> Pattern:
 
 
 DEAD_LETTERS: Final = "dlq"
-"""By Kafka's default, the name of a dead letter topic must begin with this and a dot."""
+"""The first part of the names of dead letter topics. By Kafka's default, they must begin with it and a dot."""
 _KINDS: Final = (ResourceType.TOPIC, ResourceType.GROUP, ResourceType.TRANSACTIONAL_ID)
 READ_SCHEMAS: Final = Rule(SCHEMAS, Operation.READ)
 WRITE_SCHEMAS: Final = Rule(SCHEMAS, Operation.WRITE)
@@ -43,7 +43,7 @@ MONITORING: Final = frozenset(
 
 class RequestedAccess(NamedTuple):
     copied: Set[Rule] = frozenset()
-    """The rules of the user that this one replaces."""
+    """The rules to copy from the user named by `--like`."""
     all_topics: bool = False
     monitors: bool = False
     registers_schemas: bool = False
@@ -54,7 +54,7 @@ class RequestedAccess(NamedTuple):
 
 
 def choose_rules(name: str, present: Set[Rule], requested: RequestedAccess, *, is_new: bool) -> set[Rule]:
-    """Returns all rules that the user is to have.
+    """Returns the complete set of ACL rules that an application's user should have.
 
     An existing user gets only the rules that an option asks for, because the owner may have revoked the others.
     """
@@ -83,7 +83,9 @@ def choose_rules(name: str, present: Set[Rule], requested: RequestedAccess, *, i
 
 
 def find_schema_denials(acls: Mapping[Pattern, Iterable[Entry]], name: str, rules: Set[Rule]) -> dict[str, set[Rule]]:
-    """Returns by user the denials that keep a client with these rules from registering schemas."""
+    """Returns the deny rules that keep the client `name` from registering schemas, by user: the client itself, or
+    `*`.
+    """
     by_user = {name: rules, WILDCARD: find_rules(acls, WILDCARD)}
     return {user: found for user, own in by_user.items() if (found := set(filter(_denies_registering, own)))}
 
@@ -101,7 +103,11 @@ def _allow_prefix(prefix: str) -> set[Rule]:
 
 
 def _deny_internal_names() -> set[Rule]:
-    """Names each topic, because frameworks begin their own with underscores too, as in `__debezium-heartbeat`."""
+    """Returns the deny rules that protect internal topics and the registry's group from a client with access to all
+    names.
+
+    Each topic is named, rather than a prefix, because frameworks use underscores too, as in `__debezium-heartbeat`.
+    """
     topics = {*INTERNAL_TOPICS, PROGRESS_TOPIC} - {SCHEMAS_TOPIC}
     hidden = [REGISTRY_GROUP, *(_match_name(ResourceType.TOPIC, each) for each in topics)]
     changes = (Operation.CREATE, Operation.DELETE, Operation.ALTER, Operation.ALTER_CONFIGS)

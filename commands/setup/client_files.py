@@ -21,11 +21,14 @@ from credentials.outgoing import read_file
 from credentials.stores import trusted_certificates
 
 LOGIN_FILE: Final = "login.properties"
-"""It is written first, and says whose folder this is."""
+"""The file in a client's folder that names its cluster and user. It is written first, to mark whose folder this is."""
 CA_FILE: Final = "ca.pem"
 _VERSION_KEY: Final = "settings.version"
 VERSION: Final = 2
-"""A folder keeps its version until the user asks, because new keys could break the application that loads it."""
+"""The current version of the settings in a client's folder.
+
+An older folder is updated only on request, because new keys could break the application that loads it.
+"""
 
 
 def describe_access(cluster: Membership, cluster_id: str, ca: str) -> ClusterAccess:
@@ -38,7 +41,9 @@ def describe_access(cluster: Membership, cluster_id: str, ca: str) -> ClusterAcc
 
 
 def read_client_ca(installation: Installation) -> str:
-    """Returns the CAs that clients must trust: the cluster's, and that of a certificate of the user's own."""
+    """Returns the PEM certificates that clients must trust: the cluster's CA, and any that the client listener also
+    trusts.
+    """
     properties = load_config(installation).listener_properties(CLIENTS)
     try:
         trusted = trusted_certificates(properties, lambda file: read_file(str(installation.folder / file)))
@@ -58,7 +63,10 @@ def read_version(folder: Path) -> int:
 
 
 def read_password(folder: Path, access: ClusterAccess, user: str) -> str | None:
-    """Returns the password of an earlier run. Raises SetupError if the folder holds anything else."""
+    """Returns the password that an earlier run saved in a client's folder, or None.
+
+    Raises SetupError if the folder has unrelated files, or belongs to another user or cluster.
+    """
     check_writable(folder)
     if not (folder / LOGIN_FILE).exists():
         if folder.exists() and any(each.name != f".{LOGIN_FILE}.tmp" for each in folder.iterdir()):
@@ -73,7 +81,7 @@ def read_password(folder: Path, access: ClusterAccess, user: str) -> str | None:
 def plan_client_files(
     plan: Plan, folder: Path, access: ClusterAccess, user: str, password: str, *, updates_settings: bool = False
 ) -> dict[str, str]:
-    """Returns the purpose of each file with settings."""
+    """Plans writing a client's settings files into `folder`. Returns the purpose of each file, by name."""
     version = VERSION if updates_settings else read_version(folder)
     login = {"cluster.id": access.cluster_id, "username": user, "password": password}
     if version == VERSION:

@@ -20,7 +20,9 @@ from protocol.sasl.scram import SCRAM_SHA_512
 _REFRESH_MS: Final = 5000
 _CONNECT_TIMEOUT_MS: Final = 5000
 _JAVA_CONNECT_TIMEOUT_MS: Final = 2000
-"""Unlike librdkafka's, it doubles after each failure, so a slow login still succeeds."""
+"""The connection setup timeout for Java clients. Unlike librdkafka's, it doubles after each failure, so it can be
+short.
+"""
 _REQUEST_TIMEOUT_MS: Final = 10_000
 
 _JAVA: Final = {
@@ -36,7 +38,10 @@ _JAVA: Final = {
     "send.buffer.bytes": "-1",
 }
 _FETCH_LIMIT: Final = {"fetch.max.bytes": str(3 << 20)}
-"""Three brokers can send this over 10 Mbit/s within the request timeout. They cannot see a slow link behind a proxy."""
+"""The fetch size limit for consumers: as much as three brokers can send over 10 Mbit/s within the request timeout.
+
+The brokers cannot detect a slow link behind a proxy themselves.
+"""
 _LIBRDKAFKA: Final = {
     "topic.metadata.refresh.interval.ms": str(_REFRESH_MS),
     "metadata.max.age.ms": "900000",  # Otherwise librdkafka forgets all leaders after three failed refreshes.
@@ -54,7 +59,9 @@ _PYTHON_PRODUCER: Final = {**_PYTHON, "request_timeout_ms": _REQUEST_TIMEOUT_MS,
 
 _SPRING_PREFIX: Final = "spring.kafka.properties."
 _CONNECT_PREFIXES: Final = ("", "producer.", "consumer.", "admin.")
-"""A worker does not pass its own settings on to the clients of its connectors."""
+"""The prefixes under which Kafka Connect needs each setting, as a worker does not pass its own to its connectors'
+clients.
+"""
 
 
 class ClusterAccess(NamedTuple):
@@ -77,7 +84,9 @@ class ClientFile(NamedTuple):
 def build_client_files(
     access: ClusterAccess, user: str, password: str, ca_file: Path, version: int
 ) -> dict[str, ClientFile]:
-    """Returns the files by name. The CA is embedded where the library allows it, so that a file can move."""
+    """Returns an application's settings files, by name. The CA is embedded where possible, so that a file can be
+    moved.
+    """
     return {
         **_build_java_files(access, user, password),
         **_build_librdkafka_files(access, user, password, ca_file, version),
@@ -149,7 +158,7 @@ def _build_librdkafka_files(
 
 
 def _select_for_kcat(settings: Mapping[str, str]) -> dict[str, str]:
-    """An unknown key stops kcat. Its own image has librdkafka 1.8.2, and this key is from 1.9."""
+    """Returns the settings without the connection setup timeout, which the librdkafka 1.8.2 in kcat's image rejects."""
     return {key: value for key, value in settings.items() if key != "socket.connection.setup.timeout.ms"}
 
 

@@ -22,7 +22,10 @@ from config.text_file import decode_text
 
 PLAIN_FORMAT: Final = 1
 SECRET_FORMAT: Final = 2
-"""Of a key with a backup secret. Releases up to 0.5.0 must refuse such a key, because they would drop the secret."""
+"""The format version of a cluster key that has a backup secret.
+
+Releases up to 0.5.0 must reject such a key, because they would drop the secret.
+"""
 SIZE_MAX: Final = 1 << 20
 PASSWORD_BYTES: Final = 20
 SECRET_VARIABLES: Final = (SECRET_VARIABLE, f"KAFKA_{SECRET_VARIABLE}", f"KAFKA_CFG_{SECRET_VARIABLE}")
@@ -32,7 +35,7 @@ CA: Final = "ca"
 BACKUP: Final = "backup"
 CREDENTIALS: Final = "credentials"
 FIRST_TIME_REVISION: Final = 10**12
-"""Lower revisions are the counts of releases up to 0.6.0."""
+"""The lowest revision that is a timestamp in milliseconds. Lower ones are counters from releases up to 0.6.0."""
 
 
 class _Format(msgspec.Struct):
@@ -42,7 +45,7 @@ class _Format(msgspec.Struct):
 class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
     cluster_id: str
     serial: int = 1
-    """`replace-key` raises it, so that no host goes back to a leaked key."""
+    """The generation of the key's CA. `replace-key` increments it, so that no host goes back to a leaked key."""
     ca_certificate: bytes
     ca_private_key: bytes
     brokers: tuple[str, ...] = ()
@@ -50,15 +53,17 @@ class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
     controllers: tuple[str, ...] = ()
     backup_url: str | None = None
     backup_variables: dict[str, str] = {}
-    """The credentials of the backup's store."""
+    """The environment variables with the credentials for the backup's object store."""
     backup_secret: str | None = None
-    """Encrypts the backup. It is not derived from the CA, so that it outlasts `replace-key`."""
+    """The secret that encrypts the backup, in hex. It is not derived from the CA, so that it outlasts `replace-key`."""
     watch_variables: dict[str, str] = {}
-    """The receivers that the watchers of all hosts share."""
+    """The environment variables with the alert receivers that the watchers of all hosts share."""
     settings_revision: int = 0
-    """The highest of the revisions. Releases up to 0.6.0 keep only this one, and add 1 for a change."""
+    """The highest value in `revisions`. Releases up to 0.6.0 keep only this number, and add 1 for each change."""
     revisions: dict[str, int] = {}
-    """Orders the changes of each part, so that an older copy of the key does not undo them."""
+    """The revision of each part of the key, such as the CA or the backup, so that an older copy cannot undo a
+    change.
+    """
     user_id: int | None = None
     """The id of the service user. A backup in a shared folder needs the same one on all hosts."""
 
@@ -79,7 +84,7 @@ class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def backup(self) -> tuple[str | None, str | None]:
-        """The URL and the secret, which are one value."""
+        """The backup's URL and secret, which always change together."""
         return self.backup_url, self.backup_secret
 
     @property
@@ -92,7 +97,9 @@ class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
         }
 
     def revision_of(self, part: str) -> int:
-        """0 for a part that has never been set, and for the CA of an older release."""
+        """Returns the revision of one part of the key: 0 if it has never been set, and for the CA of an older
+        release.
+        """
         is_set = part in self.watch_variables or (part in (BACKUP, CREDENTIALS) and self.backup_url is not None)
         return self.revisions.get(part, self.settings_revision if is_set else 0)
 
@@ -115,7 +122,7 @@ class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def node_variables(self) -> dict[str, str]:
-        """The contents of node.env."""
+        """The environment variables for the node's node.env: the backup's credentials and secret."""
         return self.backup_variables | ({} if self.backup_secret is None else {SECRET_VARIABLE: self.backup_secret})
 
     @property
@@ -146,8 +153,11 @@ def create_next_key(old: ClusterKey) -> ClusterKey:
 
 
 def renew_revisions(key: ClusterKey, *parts: str) -> ClusterKey:
-    """A revision is the time in milliseconds, which also orders the changes of hosts that lack each other's keys. It
-    rises even if the clock is behind."""
+    """Returns the key with a new revision for each of `parts`.
+
+    A revision is the time in milliseconds, which also orders the changes of hosts that lack each other's keys. It rises
+    even if the clock is behind.
+    """
     return key.with_revisions(dict.fromkeys(parts, max(key.settings_revision + 1, time.time_ns() // 1_000_000)))
 
 
@@ -157,7 +167,7 @@ def count_revision(old: ClusterKey, new: ClusterKey) -> ClusterKey:
 
 
 def read_key(file: Path) -> ClusterKey:
-    """Raises SetupError."""
+    """Reads a cluster key from a file. Raises SetupError if it is unreadable, damaged, or from a newer release."""
     try:
         with file.open("rb") as stream:
             text, _ = decode_text(stream.read(SIZE_MAX), "cluster key")

@@ -1,8 +1,8 @@
-"""The changes to generated defaults since 0.4.0, and how a file of an older release gets them.
+"""Lists the changes to generated defaults since 0.4.0, and decides which of them an older file gets. Pure.
 
 The builders (`node_settings.py`, `units.py`) give today's defaults. A row of `DEFAULT_CHANGES` says what earlier
 releases wrote instead, so a key that has any other value is the user's edit. A file's header has its revision: the
-number of rows that it has seen. Each row therefore applies once, and a user can undo it for good. Pure.
+number of rows that have been considered for it. Each row therefore applies once, and a user can undo it for good.
 """
 
 from __future__ import annotations
@@ -20,13 +20,13 @@ _HEADER: Final = re.compile(rf"^{GENERATED_HEADER}(?: \S+ \(revision (\d{{1,9}})
 class DefaultChange(NamedTuple):
     file: str
     key: str
-    """In a unit, `Section.Name`."""
+    """The name of the setting. In a systemd unit, it has the form `Section.Name`."""
     reason: str
-    """The plan shows it."""
+    """The reason for the new default, which the command's plan shows."""
     old: str | re.Pattern[str] | None = None
     """The former default; a pattern if it differed between hosts; None if the key was not written."""
     is_for_new_files_only: bool = False
-    """Whether the change could break an installation that works."""
+    """Whether existing files keep the old default, because the change could break an installation that works."""
 
     def is_old_default(self, value: str | None) -> bool:
         if isinstance(self.old, re.Pattern):
@@ -47,18 +47,18 @@ DEFAULT_CHANGES: Final[list[DefaultChange]] = [
     DefaultChange("barnabas.service", "Service.CapabilityBoundingSet", "hardening", is_for_new_files_only=True),
     DefaultChange("server.properties", "barnabas.topic.min.replicas", "applications get three replicas"),
 ]
-"""Add rows only at the end, and remove none."""
+"""All changes to generated defaults, oldest first. A revision counts rows, so only append, and never remove one."""
 
 
 class Upgrade(NamedTuple):
-    """The keys of one file that rows are about."""
+    """The keys of one generated file that `DEFAULT_CHANGES` affects, grouped by what an upgrade does with them."""
 
     due: dict[str, DefaultChange]
-    """These have a former default, and get today's."""
+    """The keys that still have a former default, and get today's."""
     edited: dict[str, DefaultChange]
-    """These have a new default, and keep the user's value."""
+    """The keys that have a new default, but keep the value that the user has set."""
     excluded: set[str]
-    """These keep a former default. If they are absent, not even a new address or folder adds them."""
+    """The keys that keep a former default. If they are absent, not even a change of address or folder adds them."""
 
 
 def plan_upgrade(file: str, revision: int, present: Mapping[str, str]) -> Upgrade:
@@ -85,19 +85,22 @@ def has_header(text: str) -> bool:
 
 
 def read_revision(text: str) -> int:
-    """The headers of 0.4.0 have no revision."""
+    """Returns the revision in a generated file's header, or 0 if it has none, as in the files of 0.4.0."""
     found = _HEADER.search(text)
     return int(found[1] or 0) if found else 0
 
 
 def read_header(text: str) -> str:
-    """A file without one counts as a file of 0.4.0."""
+    """Returns the header of a generated file. If there is none, returns the header that release 0.4.0 wrote."""
     found = _HEADER.search(text)
     return found[0] if found else GENERATED_HEADER
 
 
 def update_header(text: str) -> str:
-    """A newer release's header stays, or that release would apply its rows a second time."""
+    """Returns a generated file's text with this release's header.
+
+    A newer release's header stays, or that release would apply its default changes a second time.
+    """
     return text if read_revision(text) > len(DEFAULT_CHANGES) else set_header(text, format_header())
 
 

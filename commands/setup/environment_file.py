@@ -19,7 +19,7 @@ _SPECIAL: Final = r'(["\\$`])'
 
 
 def read_lines(file: Path) -> list[str]:
-    """Raises SetupError."""
+    """Returns the lines of a text file. Raises SetupError if it cannot be read or decoded."""
     try:
         return decode_text(file.read_bytes(), "text file")[0].splitlines()
     except OSError as error:
@@ -29,7 +29,10 @@ def read_lines(file: Path) -> list[str]:
 
 
 def read_variables(file: Path, *, is_for_systemd: bool = False) -> dict[str, str]:
-    """Raises SetupError, which never quotes the file: it has secrets. systemd ignores a line with `export`."""
+    """Reads a file of NAME=VALUE lines. With `is_for_systemd`, lines with `export` are ignored, as systemd does.
+
+    Raises SetupError for a malformed line, without quoting it, because the file has secrets.
+    """
     variables = {}
     for number, line in enumerate(read_lines(file), 1):
         if found := _ASSIGNMENT.fullmatch(line):
@@ -41,7 +44,8 @@ def read_variables(file: Path, *, is_for_systemd: bool = False) -> dict[str, str
 
 
 def read_credentials(file: Path) -> dict[str, str]:
-    """Reads a store's variables from a file that systemd never sees, so a comment may follow a value.
+    """Reads an object store's credentials from a file of NAME=VALUE lines. A comment may follow a value, unlike for
+    systemd.
 
     The store would blame any typing error on the keys, so doubtful lines raise SetupError or ClientError.
     """
@@ -111,7 +115,9 @@ def set_variables(text: str, changes: Mapping[str, str | None]) -> str:
 
 
 def _quote(value: str) -> str:
-    """Quotes only where it must, because `docker run --env-file` takes quotes for a part of the value."""
+    """Quotes a variable's value only if necessary, because `docker run --env-file` treats quotes as part of the
+    value.
+    """
     if re.fullmatch(r"[A-Za-z0-9_.,:/+=\[\]-]*", value):
         return value
     return '"' + re.sub(_SPECIAL, r"\\\1", value) + '"'

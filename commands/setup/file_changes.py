@@ -31,7 +31,9 @@ class FileChange(NamedTuple):
     mode: int
     description: list[str]
     values: Mapping[str, Any] | None = None
-    """The keys that change, which are none for a new header. None if the whole file is new."""
+    """The changed keys with their new values. Empty if only the header changes, and None if the whole file is
+    written.
+    """
 
 
 class FileFormat(NamedTuple):
@@ -61,12 +63,14 @@ _FORMATS: Final = {
 
 
 def read_settings(file: Path) -> Mapping[str, Any]:
-    """A missing file has none."""
+    """Returns the keys and values of a properties, environment, unit or JSON file. The result is empty for a missing
+    file.
+    """
     return _FORMATS[file.suffix].read(file) if file.exists() else {}
 
 
 def plan_content(file: Path, content: str, mode: int) -> list[FileChange]:
-    """Plans a file that has no keys, such as a certificate."""
+    """Plans writing a whole file, such as a certificate, unless it already has this content."""
     if file.exists() and file.read_bytes() == content.encode():
         return []
     return [FileChange(file, content.encode(), mode, [f"{file.name}: {'replaced' if file.exists() else 'new'}"])]
@@ -81,7 +85,9 @@ def plan_settings(
     *,
     is_upgrade: bool = False,
 ) -> list[FileChange]:
-    """`before` and `after` are the generated settings without and with the command's change.
+    """Plans the changes to one settings file, and creates the file if it is missing.
+
+    `before` and `after` are the generated settings without and with the command's change.
 
     In an existing file, a key that is equal in both stays as it is, because any other value is the user's edit.
     `overrides` apply in any case; None removes a key. An upgrade also applies the defaults that are newer than the
@@ -118,7 +124,11 @@ def edit_settings(file: Path, changes: Mapping[str, Any]) -> str:
 
 
 def encode_settings(file: Path, text: str) -> bytes:
-    """Apache Kafka reads Latin-1, so another encoding than the file's would change the values of other keys."""
+    """Encodes a settings file's new text: in Latin-1 if it is a properties file in that encoding, and otherwise in
+    UTF-8.
+
+    Apache Kafka reads Latin-1, so changing a file's encoding would change the values of other keys.
+    """
     is_latin_1 = file.suffix == ".properties" and read_text(file) == file.read_bytes().decode("latin-1")
     return text.encode("latin-1" if is_latin_1 else "utf-8")
 

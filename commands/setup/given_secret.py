@@ -1,4 +1,4 @@
-"""Finds a backup secret that the owner has given outside the cluster key. A command uses it, or refuses to run."""
+"""Finds a backup secret given outside the cluster key, such as in the environment. A command must use it, or fail."""
 
 from __future__ import annotations
 
@@ -26,7 +26,10 @@ class GivenSecret(NamedTuple):
 def find_given_secret(
     installation: Installation, options: argparse.Namespace, key: ClusterKey, known: Sequence[ClusterKey]
 ) -> GivenSecret | None:
-    """`key` is the current one of the `known` keys. Raises SetupError for an invalid secret, or for two."""
+    """Returns the backup secret given in the environment or in a settings file, or None.
+
+    `key` is the current one of the host's `known` keys. Raises SetupError for an invalid secret, or two different ones.
+    """
     found = list(_find_in(os.environ, "the environment"))
     if options.given_settings:
         found += _find_in(options.given_settings.values, options.given_settings.file)

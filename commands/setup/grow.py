@@ -81,7 +81,7 @@ def _find_state_folder() -> Path:
 
 
 def _plan_local_node(local: NodeSetup, cluster: Membership) -> bool:
-    """Plans the node's new defaults and addresses. Returns whether it restarts."""
+    """Plans new replication defaults and addresses for this machine's node. Returns whether the node must restart."""
     member = find_own_member(local.node, cluster)
     keys = HostKeys(local.installation)
     key = keys.choose()

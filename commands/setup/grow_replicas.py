@@ -39,7 +39,7 @@ from protocol.internal_topics import INTERNAL_TOPICS
 
 _OF_TOPIC: Final = 1
 BATCH_PARTITIONS: Final = 1000
-"""A controller refuses a request that changes more than 10,000."""
+"""The most partitions reassigned in one request. A controller rejects a request that changes more than 10,000."""
 
 
 class ReplicaGrowth:
@@ -145,7 +145,9 @@ class ReplicaGrowth:
         self._set_minimums({name: MIN_IN_SYNC for name in self.find_low_minimums() if name in INTERNAL_TOPICS})
 
     def _read_lowered(self) -> dict[str, int | None]:
-        """Returns the former minimum of each topic; None if it had none of its own."""
+        """Returns the saved min.insync.replicas of each topic where it was temporarily lowered. None means it was
+        inherited.
+        """
         return dict(json.loads(self._lowered_file.read_bytes())) if self._lowered_file.exists() else {}
 
     def _read_minimums(self) -> dict[str, Minimum]:
@@ -160,7 +162,9 @@ class ReplicaGrowth:
         }
 
     def _set_minimums(self, wanted: Mapping[str, int | None]) -> None:
-        """Returns once the broker that this command asks reports them. None removes a topic's own minimum."""
+        """Sets min.insync.replicas of topics, and waits until the broker reports it. None removes a topic's own
+        value.
+        """
         client = self._client
 
         def find_pending() -> list[str]:

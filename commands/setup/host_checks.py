@@ -34,7 +34,7 @@ CONNECT_S: Final = 5.0
 
 
 def open_installation(folder: str | None) -> Installation:
-    """Returns the installation, once it is certain that this process may change it."""
+    """Returns the node's installation, locked. Raises SetupError if this process may not change it."""
     installation = Installation(folder)
     if installation.is_system:
         if not SYSTEMD_MARKER.is_dir():
@@ -55,7 +55,7 @@ def open_installation(folder: str | None) -> Installation:
 
 
 def find_existing_parent(path: Path) -> Path:
-    """Returns the path itself if it exists."""
+    """Returns the path itself if it exists, and otherwise its nearest existing ancestor."""
     return next(each for each in (path, *path.parents) if os.path.lexists(each))
 
 
@@ -169,7 +169,7 @@ def read_stored_settings(node: NodeSpec) -> Mapping[str, str] | None:
 
 
 def check_empty(data: Path) -> None:
-    """Checks that formatting the directory neither hides data nor fills the wrong disk."""
+    """Raises SetupError unless the directory is safe to format: writable, without data, and not on a missing mount."""
     check_writable(data)
     try:
         check_new(DiskFiles(), [str(data)], [])

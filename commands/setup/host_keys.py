@@ -1,7 +1,7 @@
-"""Finds the current cluster key among those that a host has or is given.
+"""Finds the current cluster key among the copies that a host has or is given.
 
-Owners copy keys of any age over `cluster.key`, so that file is only an input, like `--key`. The commands keep their own
-copy of the key from which they have generated the files, and read the backup from those files themselves.
+Users copy keys of any age over `cluster.key`, so that file is only an input, like `--key`. The commands keep their own
+copy of the key from which they generated the host's files, and read the backup settings from those files themselves.
 """
 
 from __future__ import annotations
@@ -28,7 +28,9 @@ from config.single_node import CLUSTER_ID_KEY
 
 class HostKeys:
     def __init__(self, installation: Installation, given_file: Path | None = None) -> None:
-        """Raises SetupError unless there is a key, and all belong to the host's cluster."""
+        """Reads the host's cluster keys and `given_file`. Raises SetupError if there is none, or one is of another
+        cluster.
+        """
         self._installation = installation
         self._given_file = given_file
         self._settings = read_settings(installation.server_settings) if installation.is_set_up else {}
@@ -38,7 +40,7 @@ class HostKeys:
         self.given = None if given_file is None else _read_given(installation, given_file)
         self._check_cluster()
         self.installed = self._read_installed()
-        """The key that describes the host's present files."""
+        """The cluster key that matches the host's generated files as they are now, or None."""
         self.candidates = [each for each in (self.given, self.stored, self.installed) if each is not None]
 
     def _check_cluster(self) -> None:
@@ -85,13 +87,13 @@ class HostKeys:
 
     @property
     def own(self) -> ClusterKey | None:
-        """The installed key, with the CA of the stored one unless that is older."""
+        """The host's current key: `installed`, with the CA from cluster.key unless that CA is older."""
         if self.stored is None or self.installed is None or is_replaced_by(self.stored, self.installed):
             return self.installed
         return self.installed.with_ca_of(self.stored)
 
     def choose_ca(self) -> ClusterKey:
-        """Returns the key whose CA the host is to have. Raises SetupError if the given one has been replaced."""
+        """Returns the key whose CA the host should use. Raises SetupError if the key from `--key` is outdated."""
         own = self.own
         if self.given is None or self._given_file is None:
             assert own is not None
@@ -100,12 +102,16 @@ class HostKeys:
         return self.given
 
     def merge(self, base: ClusterKey, backups: Sequence[ClusterKey]) -> ClusterKey:
-        """Returns `base` with the newest receivers, and with the current one of these backups."""
+        """Returns `base` with the newest alert receivers of all known keys, and with the current backup among
+        `backups`.
+        """
         backup = choose_backup(backups, partial(read_store_state, self._installation, known=self.candidates))
         return merge_keys(base, self.candidates).with_backup_of(backup)
 
     def choose(self) -> ClusterKey:
-        """Returns the current key for a command that does not ask the cluster. In a tie, the node keeps its backup."""
+        """Returns the host's current cluster key, without asking the cluster. If backups tie, the node keeps its
+        present one.
+        """
         key, installation = self.choose_ca(), self._installation
         is_unproven = self.given is None and self._applied is None and not installation.next_key.exists()
         if is_unproven and installation.ca.exists() and not installation.trusts(key):
@@ -118,7 +124,11 @@ class HostKeys:
 
 
 def _remove_later_variables(key: ClusterKey) -> ClusterKey:
-    """If an older release has generated the files, a change by a later one has arrived with a copy of the key."""
+    """Returns the key without the credentials and receivers that a release after 0.6.0 has set.
+
+    This is for a host whose files an older release generated. There, such values came with a copied key, and are not in
+    the files yet.
+    """
     later = {part for part, revision in key.revisions.items() if revision >= FIRST_TIME_REVISION}
     if CREDENTIALS in later:
         key = replace(key, backup_variables={}).with_revisions({CREDENTIALS: 0})

@@ -160,7 +160,10 @@ def _plan_restored_cluster(installation: Installation, host: Host, options: argp
 
 
 def _check_no_survivor(installation: Installation, host: Host, node: NodeSpec) -> None:
-    """An interrupted restore may have formatted some directories, and not yet the one with the metadata."""
+    """Raises SetupError if this machine still has data of the cluster that `init --restore` is about to restore.
+
+    Directories that an interrupted restore has already formatted do not count.
+    """
     has_begun = host.has_restore_marker and (node.data / RESTORE_IN_PROGRESS).exists()
     check_no_survivor(installation, host.state, [] if has_begun else read_directories(installation, node).formatted)
 
@@ -176,7 +179,9 @@ def _apply_options(
 
 
 def _plan_host(installation: Installation, node: NodeSpec, key: ClusterKey) -> tuple[NodeSetup, PointHeader | None]:
-    """Also checks the backup's store, and returns its latest point."""
+    """Checks the host and the backup's store, and plans their preparation. Returns the setup and the newest backup
+    point.
+    """
     setup = NodeSetup(Plan(), installation, node, key)
     setup.plan_host()
     latest = backup_store.read_latest_point(installation, key) if key.backup_url else None
@@ -191,7 +196,7 @@ def _plan_files(
     key_file: Path | None = None,
     point: PointHeader | None = None,
 ) -> None:
-    """`point` is the backup point that is to be restored."""
+    """Plans the node's settings and generated files for `init`. `point` is the backup point to restore, if any."""
     if options.backup_credentials:
         setup.override_credentials()
     setup.upgrade_defaults()
@@ -215,7 +220,10 @@ def _wait_for_replicas(setup: NodeSetup) -> None:
 
 
 def _set_users(setup: NodeSetup) -> None:
-    """Sets the key's passwords only if the cluster has never had them. It may have replaced them after a leak."""
+    """Sets the built-in users' passwords from the cluster key, if the cluster has never had them.
+
+    Otherwise it only warns about passwords that differ, because they may have been replaced after a leak.
+    """
     installation, key = setup.installation, setup.key
     address, ca = Address(setup.node.host, setup.node.ports.clients), read_client_ca(installation)
     with setup.connect() as client:

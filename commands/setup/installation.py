@@ -23,12 +23,14 @@ SERVICE_USER: Final = "barnabas"
 
 PRIVATE: Final = 0o600
 FOR_SERVICE: Final = 0o640
-"""The service user reads these files through its group, and cannot change them."""
+"""The mode of files that the service user can read through its group, but cannot change."""
 PUBLIC: Final = 0o644
 
 
 class Installation:
-    """The system's node, which systemd runs, or with `--dir` the node in one folder."""
+    """The paths of one node's files: in /etc/barnabas for the node that systemd runs, or in the folder given with
+    `--dir`.
+    """
 
     def __init__(self, folder: str | None) -> None:
         folder = folder or os.environ.get(DIRECTORY, "").strip()
@@ -37,7 +39,9 @@ class Installation:
         self.default_data = SYSTEM_DATA if self.is_system else self.folder / "data"
         self.key = self.folder / "cluster.key"
         self.applied_key = self.folder / ".applied.key"
-        """The key from which the files were generated. Releases up to 0.6.0 neither write nor update it."""
+        """The path of the copy of the cluster key from which the files were generated. Releases up to 0.6.0 do not
+        maintain it.
+        """
         self.ca = self.folder / "ca.pem"
         self.node_store = self.folder / "node.pem"
         self.admin_store = self.folder / "admin.pem"
@@ -49,14 +53,14 @@ class Installation:
         self.watch_variables = self.folder / "watch.env"
         # These exist only while a command is unfinished.
         self.founding_key = self.folder / ".founding.key"
-        """The key of a cluster that has never run. Only this file allows `init` to format a disk."""
+        """The path of the key of a cluster that has never run. Only this file allows `init` to format a disk."""
         self.next_key = self.folder / ".next.key"
         self.restore_marker = self.folder / ".restoring"
         self.restart_marker = self.folder / ".restart-needed"
         self.key_notice = self.folder / ".key-unsaved"
-        """The request to save the changed key, which a repeated command prints again."""
+        """The path of the pending reminder to save the changed cluster key, which a repeated command prints again."""
         self.users_marker = self.folder / ".users-needed"
-        """A new cluster does not have the passwords of its key yet."""
+        """The path of a marker that exists while the cluster still lacks the built-in users' passwords from its key."""
         self._lock: int | None = None
 
     @property
@@ -74,23 +78,31 @@ class Installation:
         return read_key(self.key) if self.key.exists() else None
 
     def read_applied_key(self) -> ClusterKey | None:
-        """A hidden file outlasts `rm *`, so it counts only beside the settings of its cluster."""
+        """Returns the key from which the node's files were generated, or None.
+
+        The file is hidden, and so survives `rm *`. It therefore counts only if server.properties names the same
+        cluster.
+        """
         if not (self.applied_key.exists() and self.server_settings.exists()):
             return None
         key = read_key(self.applied_key)
         return key if read_properties(str(self.server_settings)).get(CLUSTER_ID_KEY) == key.cluster_id else None
 
     def read_key_in_use(self) -> ClusterKey:
-        """Returns a key with which a command reaches the node, even if another was copied over the host's own."""
+        """Returns a cluster key whose CA the node trusts, even if another key was copied over cluster.key."""
         key = read_key(self.key)
         return key if self.trusts(key) else self.read_applied_key() or key
 
     def trusts(self, key: ClusterKey) -> bool:
-        """The user may have added other certificates to the file."""
+        """Whether the node's ca.pem contains the key's CA certificate. The user may have added other certificates to
+        it.
+        """
         return self.ca.exists() and base64.b64encode(key.ca_certificate) in b"".join(self.ca.read_bytes().split())
 
     def find_foreign_files(self) -> list[Path]:
-        """Returns the files that these commands would write, and that come from somewhere else."""
+        """Returns existing files that the setup commands would overwrite but did not create, as from a node set up by
+        hand.
+        """
         if self.key.exists() or self.founding_key.exists() or self.is_set_up:
             return []
         stores = (self.ca, self.node_store, self.admin_store, self.admin_password)
@@ -98,13 +110,17 @@ class Installation:
         return [each for each in (*settings, *stores, self.node_variables, self.watch_variables) if each.exists()]
 
     def format_command(self, *words: str) -> str:
-        """Returns a command for this installation, to be pasted."""
+        """Returns a `barnabas` command line for the user to paste, with `sudo` or `--dir` as this installation
+        needs.
+        """
         if self.is_system:
             return shlex.join(["sudo", "barnabas", *words])
         return shlex.join(["barnabas", *words, "--dir", str(self.folder)])
 
     def lock(self) -> None:
-        """Keeps other commands away until this process ends. A new folder is locked when it is created."""
+        """Locks the installation against other commands until this process ends. A new folder is locked when it is
+        created.
+        """
         if self._lock is None and self.folder.is_dir():
             self._lock = lock_folder(self.folder)
 
@@ -118,7 +134,9 @@ class Installation:
             write_file(file, content, PUBLIC if mode == PUBLIC else PRIVATE)
 
     def find_service_user(self) -> pwd.struct_passwd | None:
-        """Returns None if the node runs as the caller, or if the user does not exist yet."""
+        """Returns the system user that runs the node, or None if the node runs as the caller or the user does not exist
+        yet.
+        """
         try:
             return pwd.getpwnam(SERVICE_USER) if self.is_system else None
         except KeyError:
@@ -133,7 +151,7 @@ class Installation:
 
 
 def lock_folder(folder: Path) -> int:
-    """Returns the file descriptor that holds the lock."""
+    """Locks a folder exclusively, and returns the descriptor that holds the lock. Raises SetupError if it is locked."""
     descriptor = os.open(folder, os.O_RDONLY)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -144,7 +162,7 @@ def lock_folder(folder: Path) -> int:
 
 
 def make_folder(folder: Path, mode: int) -> None:
-    """Missing parents can be entered by all, whatever the umask is."""
+    """Durably creates a folder with `mode`, unless it exists. Missing parents get mode 755, whatever the umask is."""
     if not folder.exists():
         make_folder(folder.parent, 0o755)
         make_dirs_durably(DiskFiles(), str(folder))
@@ -152,7 +170,7 @@ def make_folder(folder: Path, mode: int) -> None:
 
 
 def write_file(file: Path, content: bytes, mode: int, owner: tuple[int, int] | None = None) -> None:
-    """Replaces a file atomically and durably. At no time can anyone read it whom `mode` excludes."""
+    """Replaces a file atomically and durably. The content is never readable by anyone whom `mode` excludes."""
     temporary = file.with_name(f".{file.name}.tmp")
     temporary.unlink(missing_ok=True)
     with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, PRIVATE), "wb") as stream:

@@ -154,7 +154,9 @@ def _choose_key(setup: NodeSetup, cluster: Membership, keys: HostKeys, *, has_da
 def _update_key(
     setup: NodeSetup, cluster: Membership, keys: HostKeys, options: argparse.Namespace, *, has_data: bool
 ) -> None:
-    """The running cluster knows its addresses and its backup better than a saved key does."""
+    """Updates the cluster key with the running cluster's addresses and backup, which are newer than those of a saved
+    key.
+    """
     node = setup.node
     chosen = _choose_key(setup, cluster, keys, has_data=has_data)
     check_used(find_given_secret(setup.installation, options, chosen, keys.candidates), chosen)

@@ -29,8 +29,10 @@ def plan_key_file(file: Path, key: ClusterKey, present: ClusterKey | None) -> li
 def plan_key_files(
     installation: Installation, key: ClusterKey, installed: ClusterKey | None
 ) -> tuple[list[FileChange], list[FileChange]]:
-    """Returns the changes before and after the generated files. Between them, the applied key shows a repeated command
-    what still has to change."""
+    """Plans writing the cluster key. Returns the changes to make before the generated files, and those to make after.
+
+    The applied key is updated last, so that a repeated command can see what an interrupted one has left to do.
+    """
 
     def record(content: ClusterKey) -> list[FileChange]:
         return [FileChange(installation.applied_key, content.encode(), PRIVATE, [])]
@@ -45,10 +47,10 @@ def plan_key_files(
 def choose_node_variables(
     installation: Installation, key: ClusterKey, before: Sequence[ClusterKey]
 ) -> dict[str, str | None]:
-    """Returns the values of node.env that apply whatever it has now. `before` are the host's keys until now.
+    """Returns the variables to force in node.env, with None for one to remove. `before` has the host's previous keys.
 
-    An edit of the secret must not last, because the saved key could not restore that backup. An edit of the credentials
-    lasts until the backup changes. A value from any of the host's keys is no edit.
+    A user's edit of the backup secret is overwritten, because the saved key could not restore that backup. An edit of
+    the credentials is kept until the backup changes. A value from any of the host's keys does not count as an edit.
     """
     present = read_settings(installation.node_variables)
     names = {name for each in before for name, value in each.node_variables.items() if present.get(name) == value}
@@ -60,7 +62,10 @@ def choose_node_variables(
 
 
 def find_unapplied_variables(installation: Installation, old: ClusterKey, key: ClusterKey) -> list[str]:
-    """Returns warnings for a host without an applied key, on which an edit looks like an overwritten key."""
+    """Returns a warning for each variable of the cluster key that node.env or watch.env lacks or has differently.
+
+    This is for a host without an applied key, where a user's edit cannot be told from an overwritten cluster key.
+    """
     files = [(installation.watch_variables, old.watch_variables, key.watch_variables)]
     if old.backup == key.backup:
         files.append((installation.node_variables, old.backup_variables, key.backup_variables))
@@ -76,7 +81,10 @@ def find_unapplied_variables(installation: Installation, old: ClusterKey, key: C
 def build_notice(
     installation: Installation, key: ClusterKey, before: Sequence[ClusterKey], *, is_required: bool
 ) -> list[str]:
-    """`before` are the host's keys until now, beginning with the applied one. Returns no lines without a change."""
+    """Returns the lines that ask the user to save the changed cluster key. There are none if nothing important changed.
+
+    `before` has the host's previous keys, beginning with the applied one.
+    """
     changed = {name for each in before for name in describe_changes(each, key)}
     has_new_settings = not changed.isdisjoint(SETTINGS)
     if not (is_required or has_new_settings or "ca_certificate" in changed):

@@ -28,7 +28,10 @@ _ALL: Final = "*"
 
 
 def plan_removal(setup: NodeSetup, directories: LogDirectories, *, is_new_member: bool = False) -> None:
-    """Plans a step that must follow the node's start. A disk that was formatted before keeps its cordon."""
+    """Plans the removal of dynamic settings or cordons that an earlier node or disk has left behind.
+
+    The step must follow the node's start. A disk that was already formatted keeps its cordon.
+    """
     if is_new_member and not directories.formatted:
         text = f"Remove any settings that an earlier node {setup.node.id} has left"
         setup.plan.add(text, partial(_remove_all, setup))
@@ -38,7 +41,10 @@ def plan_removal(setup: NodeSetup, directories: LogDirectories, *, is_new_member
 
 
 def warn_of_cordon(setup: NodeSetup) -> None:
-    """A repeated command cannot tell a new disk from a retired one, so the owner has to decide."""
+    """Warns if the node or one of its log directories is cordoned.
+
+    The cordon is not removed, because a repeated command cannot tell a new disk from a retired one.
+    """
     node_id = setup.node.id
     try:
         with setup.connect() as client:

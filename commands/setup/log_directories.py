@@ -1,4 +1,4 @@
-"""Looks at all of a node's log directories. An empty one may be a volume that is not mounted."""
+"""Checks which of a node's log directories are formatted. An empty one may be a volume that is not mounted."""
 
 from __future__ import annotations
 
@@ -22,7 +22,9 @@ class LogDirectories(NamedTuple):
 
 
 def list_directories(installation: Installation, node: NodeSpec) -> list[Path]:
-    """The first has the metadata. `node` may give that one another place than the host's file does."""
+    """Returns the node's log directories, the metadata directory first. That one is `node.data`, whatever the file
+    says.
+    """
     if not installation.is_set_up:
         return [node.data]
     config = load_config(installation)
@@ -31,7 +33,10 @@ def list_directories(installation: Installation, node: NodeSpec) -> list[Path]:
 
 
 def read_directories(installation: Installation, node: NodeSpec) -> LogDirectories:
-    """Leaves out a further disk that fails or is damaged: the node starts without it, and reports it."""
+    """Sorts the node's log directories into formatted and unformatted ones.
+
+    A failed or damaged disk without the metadata is left out, because the node starts without it and reports it.
+    """
     found = LogDirectories([], [])
     for each in list_directories(installation, node):
         with suppress(*([] if each == node.data else [OSError, SetupError])):
@@ -45,7 +50,7 @@ def _find_own(directory: Path, node: NodeSpec) -> Path:
 
 
 def check_directories(installation: Installation, node: NodeSpec, cluster_id: str) -> LogDirectories:
-    """Raises SetupError unless each directory is this node's, or can be formatted."""
+    """Returns the node's log directories. Raises SetupError unless each belongs to this node, or can be formatted."""
     found = read_directories(installation, node)
     for each in found.formatted:
         own = _find_own(each, node)
@@ -68,7 +73,10 @@ def has_partitions(directory: Path) -> bool:
 
 
 def ask_about_empty(plan: Plan, directories: LogDirectories) -> None:
-    """A node's only directory needs no question: its loss is the reason for the command."""
+    """Makes the plan ask for confirmation before it formats an empty log directory, which may be an unmounted disk.
+
+    A node with only one directory is not asked, because the loss of that directory is the reason for the command.
+    """
     if directories.unformatted and len(directories.formatted) + len(directories.unformatted) > 1:
         plan.ask(
             f"There is no data in {', '.join(map(str, directories.unformatted))}. If a disk is not mounted, answer no, "
@@ -77,7 +85,10 @@ def ask_about_empty(plan: Plan, directories: LogDirectories) -> None:
 
 
 def check_can_start(installation: Installation, node: NodeSpec) -> None:
-    """For the commands that restart a node without formatting. The node itself explains a lost first directory."""
+    """Raises SetupError if an unformatted log directory would keep the node from restarting.
+
+    The metadata directory is not checked, because the node itself explains its loss.
+    """
     if unformatted := [each for each in read_directories(installation, node).unformatted if each != node.data]:
         join = installation.format_command("join", str(node.id), node.host)
         init = installation.format_command("init", node.host)

@@ -35,9 +35,9 @@ class Member(NamedTuple):
 
     id: int
     address: Address
-    """Its address on the listener through which the cluster was asked."""
+    """The broker's address on the listener that this command is connected to."""
     settings: Mapping[str, str]
-    """Empty unless it serves requests."""
+    """The broker's settings. Empty if it is fenced or not running."""
 
     @property
     def is_serving(self) -> bool:
@@ -45,7 +45,7 @@ class Member(NamedTuple):
 
     @property
     def endpoints(self) -> dict[str, Address]:
-        """Its advertised addresses, by listener name."""
+        """The broker's advertised addresses, by listener name."""
         found = {}
         for key in ("listeners", "advertised.listeners"):
             for entry in filter(None, map(str.strip, self.settings.get(key, "").split(","))):
@@ -57,7 +57,7 @@ class Member(NamedTuple):
 
     @property
     def controller_endpoints(self) -> dict[str, Address]:
-        """Empty unless it is a controller too."""
+        """The node's controller addresses, by listener name. Empty if it is only a broker."""
         endpoints = self.endpoints
         names = [each.strip().upper() for each in self.settings.get("controller.listener.names", "").split(",")]
         return {name: endpoints[name] for name in names if name in endpoints}
@@ -78,14 +78,16 @@ class Membership(NamedTuple):
         return complete_hosts({each.id: each.address.host for each in self.members.values()}, reported)
 
     def update_addresses(self, key: ClusterKey, without: int | None = None) -> ClusterKey:
-        """Returns the key with the present addresses of all nodes, or of all but one."""
+        """Returns the cluster key with the current addresses of all nodes, except the node `without`."""
         endpoints = self.votes.endpoints | {each.id: each.controller_endpoints for each in self.serving}
         controllers = [own[CONTROLLER] for node, own in endpoints.items() if node != without and CONTROLLER in own]
         return set_addresses(key, [each.address for each in self.members.values() if each.id != without], controllers)
 
 
 def set_addresses(key: ClusterKey, of_brokers: Iterable[object], of_controllers: Iterable[object]) -> ClusterKey:
-    """The lists are sorted, so that the same nodes always give the same files."""
+    """Returns the cluster key with these broker and controller addresses, sorted so that equal sets give equal
+    files.
+    """
     return replace(
         key, brokers=tuple(sorted(set(map(str, of_brokers)))), controllers=tuple(sorted(set(map(str, of_controllers))))
     )
@@ -100,7 +102,10 @@ def connect_as_admin(installation: Installation) -> Client:
 def connect_with_key(
     key: ClusterKey, addresses: Iterable[object], settings: Settings = SETTINGS, *, of_controllers: bool = False
 ) -> Client:
-    """Returns an administrator's client. It needs none of the host's files, so a command can check before it writes."""
+    """Returns an admin client with a certificate issued from the cluster key.
+
+    The client needs none of the host's files, so a command can check the cluster before it writes them.
+    """
     authority = key.authority
     store = authority.issue(ADMIN_USER)
     properties = {

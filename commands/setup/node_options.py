@@ -44,7 +44,10 @@ def read_host(installation: Installation) -> Host:
 
 
 def choose_node(installation: Installation, options: argparse.Namespace, node_id: int, replicas: int) -> NodeSpec:
-    """A node that has data stays as it is. For any other, the options override the host's files."""
+    """Returns the node's address, ports and data folder: from the options, or else from the host's files.
+
+    For a node that already has data, options that would change them raise SetupError.
+    """
     bind_address = choose_bind_address(options.host)
     data = None if options.data is None else Path(os.path.abspath(options.data))
     if "," in str(data or installation.default_data):
@@ -64,7 +67,10 @@ def choose_node(installation: Installation, options: argparse.Namespace, node_id
 
 
 def read_option_files(options: argparse.Namespace) -> None:
-    """Adds their contents to the options. A file with secrets may be a pipe, which can be read only once."""
+    """Reads the files that options name, and stores their contents in `options`.
+
+    This happens once, because a file with secrets may be a pipe.
+    """
     settings, credentials = getattr(options, "settings", None), getattr(options, "backup_credentials", None)
     options.given_settings = settings and read_given_settings(settings)
     options.credentials = read_credentials(credentials) if credentials else {}
@@ -86,7 +92,9 @@ def read_given_settings(file: Path) -> GivenSettings:
 
 
 def read_receivers(options: argparse.Namespace) -> dict[str, str]:
-    """Returns the watcher's variables. Errors do not repeat the values, which are secret."""
+    """Returns the watcher's environment variables for --notify, --webhook and --ping. Errors do not quote the secret
+    values.
+    """
     variables = {}
     for option in ("notify", "webhook", "ping"):
         values = [each.strip() for each in getattr(options, option)]
@@ -110,6 +118,9 @@ def read_receivers(options: argparse.Namespace) -> dict[str, str]:
 
 
 def share_receivers(key: ClusterKey, receivers: dict[str, str]) -> ClusterKey:
-    """Returns the key with the receivers. Each host needs its own ping, or the others would hide its death."""
+    """Returns the cluster key with the alert receivers added, except the ping URL.
+
+    Each host needs its own ping URL, or the other hosts' pings would hide its failure.
+    """
     shared = {name: value for name, value in receivers.items() if name != PING_VARIABLE}
     return count_revision(key, replace(key, watch_variables=key.watch_variables | shared))

@@ -29,11 +29,13 @@ CLIENTS: Final = CLIENTS_LISTENER
 NODES: Final = "NODES"
 CONTROLLER: Final = "CONTROLLER"
 VOTER_IDS: Final = (1, 2, 3)
-"""The first voters. Any other node gets a vote from `join --vote`."""
+"""The ids of the nodes that become voters by default. Any other node needs `join --vote`."""
 REPLICAS: Final = 3
 MIN_IN_SYNC: Final = 2
 NODE_NAME: Final = "barnabas-node"
-"""All nodes share one principal, so that a new node needs no change to `super.users` on the others."""
+"""The common name in every node's certificate. With one shared principal, a new node needs no change to
+`super.users`.
+"""
 ADMIN_USER: Final = revocation.ADMIN_USER
 REGISTRY_USER: Final = revocation.REGISTRY_USER
 _SCRAM_MODULE: Final = "org.apache.kafka.common.security.scram.ScramLoginModule required"
@@ -50,12 +52,12 @@ class Ports(NamedTuple):
 
 
 def choose_ports(first: int | None) -> Ports:
-    """Returns the usual ports, or else consecutive ones."""
+    """Returns a node's ports: the defaults, or consecutive ones from `first` if that is given and is not 9092."""
     return Ports() if first is None or first == Ports().clients else Ports(*range(first, first + len(Ports._fields)))
 
 
 class NodeSpec(NamedTuple):
-    """All that differs between the nodes of a cluster."""
+    """The settings that differ between the nodes of a cluster, such as id, address, ports and data folder."""
 
     id: int
     host: str
@@ -105,7 +107,9 @@ def load_config(installation: Installation) -> NodeConfig:
 
 
 def read_spec(installation: Installation) -> NodeSpec:
-    """Reads the node from its file, which the user may have edited."""
+    """Reads the node's id, address, ports and data folder from its server.properties, which the user may have
+    edited.
+    """
     config = load_config(installation)
     bound = {each.listener_name: each for each in (*config.broker_listeners, *config.controller_listeners)}
     hosts = {each.listener_name: each.host for each in config.advertised_listeners}
@@ -135,7 +139,9 @@ def read_spec(installation: Installation) -> NodeSpec:
 
 
 def build_replication_settings(replicas: int) -> dict[str, str]:
-    """Returns the settings that differ between one node and three. A running node cannot change them."""
+    """Returns the default replication factors and ISR minimums for `replicas` replicas. Changing them needs a
+    restart.
+    """
     factors = [
         "default.replication.factor",
         *sorted(INTERNAL_TOPICS[each].replication_key for each in COORDINATOR_TOPICS),
@@ -202,7 +208,7 @@ def build_registry_settings(installation: Installation, node: NodeSpec, key: Clu
 
 
 def build_admin_settings(installation: Installation, node: NodeSpec, key: ClusterKey) -> dict[str, str]:
-    """The administrator has a certificate, so that no change to passwords or ACLs can lock them out."""
+    """Returns the contents of admin.properties. It uses a certificate, so no password or ACL change can lock it out."""
     return {
         "bootstrap.servers": ",".join(dict.fromkeys([str(node.broker_address), *key.brokers])),
         "security.protocol": "SSL",

@@ -50,7 +50,10 @@ from config.gateway import REST_HTTPS_KEY
 
 
 class NodeSetup:
-    """Each `plan_` method checks, and adds steps to the plan. `node` and `key` are the wanted state."""
+    """Plans and runs the steps that bring a host's node to the state that `node` and `key` describe.
+
+    Each `plan_` method runs its checks, and adds steps to `plan`.
+    """
 
     def __init__(self, plan: Plan, installation: Installation, node: NodeSpec, key: ClusterKey) -> None:
         self.plan = plan
@@ -66,9 +69,14 @@ class NodeSetup:
         self._has_planned_files = False
         self._new_receivers: dict[str, str] = {}
         self.directories_with_new_disk: LogDirectories | None = None
-        """`plan_format` sets it if the node keeps its metadata, and gets another directory."""
+        """The node's log directories, if `plan_format` adds a new one to a node that keeps its metadata. Otherwise
+        None.
+        """
         self.must_save_key = False
-        """`plan_files` sets it for a new CA, backup or receiver. A command sets it before that for other changes."""
+        """Whether the user must be told to save the cluster key again.
+
+        `plan_files` sets this for a new CA, backup or receiver. For other changes, a command sets it before that call.
+        """
 
     @property
     def key(self) -> ClusterKey:
@@ -103,19 +111,23 @@ class NodeSetup:
         return {name: value for name, value in settings.items() if value is not None}
 
     def upgrade_defaults(self) -> None:
-        """Gives existing files the defaults of this release."""
+        """Makes `plan_files` apply this release's new defaults to existing files."""
         assert not self._has_planned_files
         self._is_upgrade = True
         if self.installation.is_set_up:
             self._keep_scheme_of_rest_proxy()
 
     def list_new_defaults(self) -> list[FileChange]:
-        """Returns the changes of `upgrade_defaults` alone, without missing files and certificates."""
+        """Returns only the file changes that this release's new defaults cause, without missing files and
+        certificates.
+        """
         self.upgrade_defaults()
         return [each for each in self._plan_generated_files(self.node, self.key, {}, {}) if each.values is not None]
 
     def _keep_scheme_of_rest_proxy(self) -> None:
-        """The clients of an existing proxy have its URL."""
+        """Keeps an existing REST proxy on plain HTTP despite the new HTTPS default, because its clients have the old
+        URL.
+        """
         config = load_config(self.installation)
         if config.gateway_rest_port >= 0 and REST_HTTPS_KEY not in config.original:
             self.override_settings({REST_HTTPS_KEY: "false"})
@@ -147,7 +159,7 @@ class NodeSetup:
                 self.plan.add(f"Create the system user {SERVICE_USER}", lambda: create_service_user(user_id))
 
     def plan_backup_move(self, known: Sequence[ClusterKey]) -> None:
-        """Plans markers that lead from the other backups of these keys to this one."""
+        """Plans to mark the other backups in the `known` keys as moved to the current backup URL."""
         if left := backup_moves.list_left_backups(self.installation, self.key, known):
             urls = ", ".join(str(each.backup_url) for each in left)
             move = partial(backup_moves.record_move, self.installation, self.key, left)
@@ -156,8 +168,11 @@ class NodeSetup:
     def plan_files(
         self, old_key: ClusterKey | None, *, key_file: Path | None = None, receivers: Mapping[str, str] | None = None
     ) -> None:
-        """`old_key` is the key from which the present files were generated. `receivers` are this host's own.
-        `key_file` is the place of a key whose cluster has never run."""
+        """Plans writing the cluster key and the node's generated files, and notes whether the node must restart.
+
+        `old_key` is the key from which the present files were generated. `receivers` are this host's own alert
+        receivers. `key_file` is where to write the key of a cluster that has never run.
+        """
         installation = self.installation
         old_node = read_spec(installation) if installation.is_set_up else self.node
         stored = installation.read_key()
@@ -199,7 +214,9 @@ class NodeSetup:
             self.plan.add(f"Write the files in {installation.folder}", write, details)
 
     def _move_first_directory(self, old_node: NodeSpec) -> dict[str, str | None]:
-        """Returns the settings with which `--data` replaces one directory, and keeps the others."""
+        """Returns the settings that move the metadata directory to the one from `--data`, and keep the other log
+        directories.
+        """
         if old_node.data == self.node.data:
             return {}
         config = load_config(self.installation)
@@ -246,7 +263,10 @@ class NodeSetup:
         return changes + (plan_content(installation.ca, authority.pem, PUBLIC) if has_new_ca else [])
 
     def _write(self, keys: Sequence[FileChange], notice: Sequence[str], changes: Sequence[FileChange]) -> None:
-        """The key comes first, so that the node never has a secret that the owner was not told to save."""
+        """Writes the cluster key, prints the reminder to save it, and then writes the generated files.
+
+        With this order, the node never has a secret that the owner was not told to save.
+        """
         if self.needs_restart:
             self.installation.write(self.installation.restart_marker, b"")
         if notice:
@@ -265,7 +285,9 @@ class NodeSetup:
         say(*(f"      {line}" for line in notice or build_notice(self.installation, self.key, [], is_required=True)))
 
     def plan_format(self, directories: LogDirectories, *, founds_cluster: bool = False) -> None:
-        """Plans to format those that need it. A node that has its metadata keeps running until its restart."""
+        """Plans to format the unformatted log directories. A node that has its metadata keeps running until its
+        restart.
+        """
         installation = self.installation
         words = [f"--cluster-id={self.key.cluster_id}", f"--config={installation.server_settings}"]
         if self.node.is_controller:
@@ -302,7 +324,10 @@ class NodeSetup:
             self.installation.give_to_service(each)
 
     def plan_start(self) -> None:
-        """Plans a start, or a restart that the clients of a grown cluster do not notice."""
+        """Plans to start the node, to restart it if needed, or to check that it is ready.
+
+        With three or more voters, a restart first waits until the node can stop without an outage.
+        """
         if not self.is_running:
             self.plan.add(f"Start node {self.node.id}", self.start_and_wait)
         elif self.needs_restart:
@@ -331,7 +356,7 @@ class NodeSetup:
         self.wait_until_responding(str(self.node.broker_address))
 
     def start(self) -> None:
-        """Restarts a running node only if its files have changed."""
+        """Starts the node's service. A running node is restarted only if its files have changed."""
         if self.installation.restart_marker.exists():
             self.services.node.stop()
         if self.installation.is_system:
@@ -377,7 +402,9 @@ class NodeSetup:
             raise SetupError(f"the node has stopped. Its log ({service.log_hint}) ends:\n{service.read_last_lines()}")
 
     def wait_until_responding(self, address: str) -> None:
-        """A broker's listener responds only once the node has caught up and serves clients."""
+        """Waits until the node responds at `address`. A broker's listener does so only once it has caught up and serves
+        clients.
+        """
         service = self.services.node
 
         def find_obstacle() -> str | None:
@@ -424,7 +451,10 @@ class NodeSetup:
 
 
 def _affects(changes: Sequence[FileChange], files: Sequence[Path]) -> bool:
-    """Whether a service that reads these files has to restart. A running node learns the addresses of the others from
-    the quorum."""
+    """Whether the changes require a restart of the service that reads `files`.
+
+    A change of only controller.quorum.bootstrap.servers does not, since a running node learns addresses from the
+    quorum.
+    """
     relevant = [each for each in changes if each.file in files]
     return any(each.values is None or each.values.keys() - {"controller.quorum.bootstrap.servers"} for each in relevant)

@@ -1,4 +1,4 @@
-"""Checks for `join` that use the running nodes' evidence. A machine cannot test its own firewall from inside."""
+"""Checks for `join` that rely on the running nodes' health reports, since a machine cannot test its own firewall."""
 
 from __future__ import annotations
 
@@ -16,14 +16,18 @@ from protocol.extensions.node_health import HealthReport, ListenerRole
 
 
 def warn_of_faulty_nodes(client: Client, nodes: Iterable[int]) -> None:
-    """Their faults must not delay the replacement of a dead node."""
+    """Warns about nodes whose health reports show a fault. This is no error, so that a dead node can still be
+    replaced.
+    """
     reports = _ask_reports(client, nodes)
     for node, reason in sorted({*find_faulty_brokers(reports).items(), *find_faulty_voters(reports).items()}):
         warn(f"node {node} has a fault: {reason}. `barnabas doctor` says what to do")
 
 
 def check_own_ports(setup: NodeSetup, client: Client, *, is_new: bool) -> None:
-    """Raises SetupError unless the others reach this node. A new one is then stopped, so that it gets no partitions."""
+    """Raises SetupError unless the other nodes can reach this node. A new node is then stopped, so it gets no
+    partitions.
+    """
     closed = _find_closed_ports(client, setup.node.id)
     for each in closed:
         if each.listener.role == ListenerRole.CLIENTS:

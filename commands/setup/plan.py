@@ -31,20 +31,20 @@ class Plan:
     def __init__(self) -> None:
         self.steps: list[Step] = []
         self.question: str | None = None
-        """If it is set, the user has to confirm the plan."""
+        """The question that the user must confirm before the plan runs, or None."""
         self.after_failure: Callable[[], object] = lambda: None
-        """It runs if a step fails or is interrupted."""
+        """The function to call if a step fails or is interrupted."""
         self.after_success: Callable[[], object] = lambda: None
 
     def ask(self, question: str) -> None:
-        """One answer confirms all questions."""
+        """Adds a question to the plan's confirmation prompt. One answer confirms all questions."""
         self.question = question if self.question is None else f"{self.question} {question}"
 
     def add(self, text: str, run: Callable[[], object], details: Sequence[str] = ()) -> None:
         self.steps.append(Step(text, run, details))
 
     def execute(self, *, is_dry_run: bool, is_confirmed: bool = False) -> bool:
-        """Returns whether the steps have run."""
+        """Prints the plan, asks for confirmation if needed, and runs the steps. Returns False for a dry run."""
         say("Plan:")
         for number, step in enumerate(self.steps, 1):
             say(f"{number:>3}. {escape(step.text)}", *(f"       {escape(each)}" for each in step.details))
@@ -91,8 +91,10 @@ def wait_until_clear(
     timeout_s: float | None = WAIT_S,
     read_progress: Callable[[], int] = lambda: 0,
 ) -> None:
-    """Polls until there is no obstacle, and reports one that lasts. Raises SetupError after the timeout, which begins
-    anew whenever the progress rises."""
+    """Calls `find_obstacle` until it returns None, and prints the obstacle if it lasts.
+
+    Raises SetupError after the timeout, which restarts whenever `read_progress` returns a higher number.
+    """
     begun_s = progress_s = time.monotonic()
     progress = read_progress()
     report_s = begun_s + FIRST_REPORT_S

@@ -13,7 +13,9 @@ from commands.terminal.rows import warn
 
 
 def try_receivers(installation: Installation, receivers: Mapping[str, str]) -> None:
-    """A refusal is only a warning, because the node works, and the watcher keeps trying."""
+    """Sends a test to the alert receivers. A failure is only a warning, since the node works and the watcher keeps
+    trying.
+    """
     stored = read_variables(installation.watch_variables, is_for_systemd=installation.is_system)
     variables = {
         name: value for name, value in stored.items() if name in receivers or not name.startswith(WATCH_PREFIX)

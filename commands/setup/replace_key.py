@@ -86,7 +86,10 @@ def run(options: argparse.Namespace) -> None:
 def _plan_new_key(
     plan: Plan, installation: Installation, old_key: ClusterKey, options: argparse.Namespace
 ) -> ClusterKey:
-    """The new key is stored only after the passwords have changed. Until then, a repeated command starts over."""
+    """Creates a cluster key with a new CA, plans the replacement of all generated passwords, and returns the key.
+
+    The key is stored only after the passwords have changed. Until then, a repeated command starts over.
+    """
     client = connect_with_key(old_key, [read_spec(installation).broker_address, *old_key.brokers])
     try:
         cluster = read_membership(client)
@@ -122,7 +125,7 @@ def _plan_new_key(
 def _plan_client_folders(
     plan: Plan, client: Client, cluster: Membership, cluster_id: str, ca: str, output: Path
 ) -> dict[str, str]:
-    """Returns the new password of each client."""
+    """Generates a new password for each client, and plans its settings folder under `output`. Returns the passwords."""
     access = describe_access(cluster, cluster_id, ca)
     passwords = {name: users.generate_password() for name in users.list_users(client)[0]}
     for name, password in passwords.items():
@@ -133,7 +136,10 @@ def _plan_client_folders(
 
 
 def _end_tokens(setup: NodeSetup, missing: list[str]) -> None:
-    """Storing a super user's password ends all tokens. The old key could create more until the last restart."""
+    """Revokes all delegation tokens by storing the built-in users' passwords again, once no controller is `missing`.
+
+    Until the last node has restarted, the old key could still create tokens.
+    """
     if not missing:
         with setup.connect() as client:
             users.set_built_in_users(client, setup.key)

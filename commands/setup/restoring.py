@@ -40,7 +40,10 @@ def choose_source(
     secret: GivenSecret | None,
     options: argparse.Namespace,
 ) -> ClusterKey:
-    """Returns the newest key with the backup to restore. An earlier backup needs the secret of its time, or none."""
+    """Returns the `newest` cluster key, with the URL, credentials and secret of the backup to restore.
+
+    An earlier backup needs the secret that was in use at its time, or none.
+    """
     if not (newest.backup_url or options.backup):
         raise SetupError("the key names no backup. If the cluster got one later, add --backup URL")
     # If keys name the URL, only their secrets count, so that no plain backup stands in for an encrypted one.
@@ -94,7 +97,10 @@ def replace_outdated_key(installation: Installation, key: ClusterKey, own: Clust
 def choose_point(
     installation: Installation, data: Path, key: ClusterKey, saved: ClusterKey, options: argparse.Namespace
 ) -> PointHeader | None:
-    """Returns None if an interrupted command has restored the data. `saved` has the addresses of the lost cluster."""
+    """Returns the backup point to restore, or None if an interrupted command has already restored the data.
+
+    The addresses in `saved` are probed, to make sure that the lost cluster is not running.
+    """
     has_begun = (data / RESTORE_IN_PROGRESS).exists()
     if not has_begun:
         if read_identity(data) is not None:

@@ -1,4 +1,4 @@
-"""The default retention of a generated cluster: `init --retention`, and the hold for data with unknown settings."""
+"""Sets a generated cluster's default retention (`init --retention`), and suspends it for data with unknown settings."""
 
 from __future__ import annotations
 
@@ -17,7 +17,9 @@ def plan_first_retention(setup: NodeSetup, chosen_ms: int | None, *, are_setting
 
 
 def plan_chosen_retention(setup: NodeSetup, retention_ms: int) -> None:
-    """The cluster stores the choice, so that it applies to all nodes at once, whatever their files say."""
+    """Plans to store the default retention as a cluster setting, so that it applies to all nodes, whatever their files
+    say.
+    """
     action = (
         "Keep records forever" if retention_ms < 0 else f"Delete records after {duration_text(retention_ms / 1000)}"
     )
@@ -42,7 +44,10 @@ def _store_retention(setup: NodeSetup, value: str) -> None:
 
 
 def describe_hold(setup: NodeSetup) -> list[str]:
-    """It asks the node, because a retention that is stored in the cluster ends the hold."""
+    """Returns summary lines that warn if retention is suspended because the data's former settings are unknown.
+
+    The running node is asked, because a retention that is stored in the cluster ends the suspension.
+    """
     with setup.connect() as client:
         if not is_held(read_broker_settings(client, setup.node.id)):
             return []

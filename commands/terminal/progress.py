@@ -31,7 +31,9 @@ def progress(what: str, total: float | None) -> Iterator[Callable[[float], None]
 
 @contextmanager
 def byte_progress(what: str, total: int) -> Iterator[Callable[[int], None]]:
-    """Shows bytes, their rate and the remaining time. Yields a function that takes the bytes since its last call."""
+    """Shows a progress bar with bytes, rate and remaining time. Yields a function that adds a number of finished
+    bytes.
+    """
     if not is_watched():
         yield lambda size: None
         return

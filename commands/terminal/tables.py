@@ -1,5 +1,7 @@
-"""Tables in the style of rich. Since rich takes half a millisecond per row, it lays out and draws only the headers, and
-rows are printed as padded strings."""
+"""Prints tables in the style of the `rich` library.
+
+`rich` takes half a millisecond per row, so it lays out and draws only the headers. Rows are printed as padded strings.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""The service `certificates` of docker-compose.secure.yml, which runs with each `docker compose up`.
+"""Generates the certificates and passwords for docker-compose.secure.yml. Start with `main.py`.
 
-It continues with the volumes that release 0.4.0 has filled with openssl, and that release can continue with its files.
+It runs as the service `certificates` at each `docker compose up`. It can use the volumes that release 0.4.0 filled with
+openssl, and that release can use the files written here.
 """

@@ -1,6 +1,7 @@
-"""`barnabas secrets-for-compose DIRECTORY USER...`, whose variables ops/compose/secrets.sh describes.
+"""`barnabas secrets-for-compose DIRECTORY USER...`: writes certificates, passwords and client settings for Compose.
 
-It keeps the passwords, and writes all settings again, because the ports may have changed.
+Existing passwords are kept. All settings are written again, because the ports may have changed. ops/compose/secrets.sh
+describes the environment variables.
 """
 
 from __future__ import annotations
@@ -40,7 +41,9 @@ _CLIENTS: Final = "clients"
 class _ClientFolder(NamedTuple):
     path: Path
     client_path: Path
-    """Where the manual copies or mounts it. Some libraries take the CA only as a path."""
+    """The folder's path as the application sees it, if copied or mounted as the manual says. Some libraries need a CA
+    path.
+    """
     access: ClusterAccess
     file_mode: int = PRIVATE
     folder_mode: int = 0o700
@@ -113,7 +116,9 @@ def _read_password(file: Path) -> str:
 
 
 def _write_client(folder: _ClientFolder, user: str, password: str) -> None:
-    """Writes a subfolder like that of `barnabas client`, and beside it the files of 0.4.0, without any new key."""
+    """Writes a user's settings: a subfolder as `barnabas client` writes it, and beside it the files in the layout of
+    0.4.0.
+    """
     ca_file = folder.client_path / user / CA_FILE
     first = build_client_files(folder.access, user, password, ca_file, version=1)
     inherited_login = {"basic.auth.credentials.source": "SASL_INHERIT", "basic.auth.user.info": None}

@@ -18,7 +18,7 @@ from commands.setup.plan import SetupError, say
 from protocol.extensions.forecast_status import EXPIRES_SOON_MS
 
 _SCRIPT_CA_NAME: Final = "Our own authority"
-"""The name of each CA from ops/certificates.sh, whose key file has no certificate."""
+"""The common name of the CAs that ops/certificates.sh creates. Their key files do not include the certificate."""
 
 
 def write_stores(folder: Path, key_file: Path, hosts_by_name: Mapping[str, Sequence[str]]) -> None:
@@ -41,7 +41,7 @@ def write_stores(folder: Path, key_file: Path, hosts_by_name: Mapping[str, Seque
 
 
 def _renew(store: Path, ca: x509.Certificate, key_file: Path) -> None:
-    """Replaces a certificate that would expire before its CA, so that nobody has to remember it."""
+    """Reissues a key store whose certificate would expire before its CA, so that nobody has to remember to renew it."""
     certificate = _read_certificate(store)
     expiry = certificate.not_valid_after_utc
     if expiry >= ca.not_valid_after_utc:

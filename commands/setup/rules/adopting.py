@@ -16,7 +16,7 @@ class SourceCluster(NamedTuple):
 
     voters: Set[int]
     directory_counts: Mapping[int, int]
-    """By broker."""
+    """The number of log directories of each broker, by id."""
     kraft_version: int
 
 
@@ -25,7 +25,7 @@ class CopyTarget(NamedTuple):
     free_bytes: int
     is_inside_source: bool = False
     is_occupied: bool = False
-    """Whether it has contents, or is a mount point or a link, so that a rename cannot replace it."""
+    """Whether the folder has contents, or is a mount point or a link, so that a rename cannot replace it."""
 
 
 def check_whole_cluster(source: Path, node_id: int, cluster: SourceCluster) -> None:
