@@ -42,19 +42,19 @@ from gateway.http.server import Listener, serve
 from gateway.http.service import LazyService, Service
 
 QUIET_S: Final = 300.0
-"""An open, visible page sends a request every few seconds."""
+"""The idle time after which the process exits. An open, visible page sends a request every few seconds."""
 CHECK_INTERVAL_S: Final = 5.0
 
 
 class LaunchSpec(msgspec.Struct):
-    """One service."""
+    """The node's description of one service that the gateway process should run."""
 
     name: str
     descriptors: list[int]
     url: str
-    """The URL from this machine."""
+    """The service's URL as seen from this machine."""
     host: str
-    """The host name for other machines."""
+    """The host name under which other machines reach the service."""
     client: dict[str, str]
     """The properties of a client of the node, without a login."""
     properties: dict[str, str]
@@ -62,9 +62,9 @@ class LaunchSpec(msgspec.Struct):
     base_path: str
     key: str
     advertised: list[tuple[str, int]] = []
-    """The address that the node advertises for that client's listener."""
+    """The address that the node advertises for the listener which `client` uses."""
     client_addresses: list[tuple[str, int]] = []
-    """The advertised addresses of all listeners with that security protocol, the best for people first."""
+    """The advertised addresses of all listeners with `client`'s security protocol, best for users first."""
     is_generated: bool = False
     """Whether `barnabas init` or `join` has set up the node."""
 
@@ -74,7 +74,7 @@ class LaunchSpec(msgspec.Struct):
 
 
 class _LogForwarder(logging.Handler):
-    """The node writes this process's log, with its own format and levels, and remembers the registry's denials."""
+    """Sends this process's log records to the node, which logs them and records the registry's denials."""
 
     def emit(self, record: logging.LogRecord) -> None:
         try:
@@ -147,7 +147,7 @@ def _console(spec: LaunchSpec, registry: LaunchSpec | None) -> Service:
 
 
 def _api(spec: LaunchSpec, registry: LaunchSpec | None, bound: tuple[str, int]) -> Service:
-    """The properties file overrides the node's values."""
+    """Creates the registry or REST proxy for a node. Its properties file overrides the values from the node."""
     api = APIS[spec.name]
     known = {f"{api.client}{key}": text for key, text in spec.client.items()}
     # A proxy without a name gives consumers the address that they used, which works outside a container too.

@@ -17,14 +17,14 @@ OF_COMMAND: Final = (
     *("listeners", "port", "bootstrap.servers", "kafkastore.connection.url", "zookeeper.connect"),
     *("inter.instance.protocol", "schema.registry.inter.instance.protocol"),
 )
-"""`barnabas registry` and `barnabas rest` read these, and a node ignores them."""
+"""The keys that only the commands `barnabas registry` and `barnabas rest` read. A node ignores them."""
 _OF_HTTP: Final = (
     *("host.name", "advertised.listeners", "authentication.method"),
     *(f"access.control.allow.{each}" for each in ("origin", "methods", "headers")),
 )
 _OF_HTTPS: Final = (*STORE_KEYS, "ssl.client.auth", "ssl.client.authentication")
 _OF_TRUST: Final = tuple(key for key in STORE_KEYS if key.startswith("ssl.truststore."))
-"""HTTPS requests to a registry or a token issuer trust these certificates too."""
+"""The trust store keys, which also apply to HTTPS requests to a registry or a token issuer."""
 _INHERITS: Final = re.compile(r"SASL_\w*INHERIT", re.IGNORECASE)
 
 
@@ -37,7 +37,10 @@ def unused_settings(
     is_on_node: bool,
     has_logins: bool,
 ) -> list[str]:
-    """`own` are the keys of the service itself. One that ends with a dot is a prefix."""
+    """Returns the keys in `properties` that have no effect.
+
+    `own` are the service's own keys. One that ends with a dot is a prefix.
+    """
     used = {*own, *_OF_HTTP, *(_OF_HTTPS if has_https else ()), *(() if is_on_node else OF_COMMAND)}
     used |= {api.client + key for key in _client_keys(api, properties, has_logins)}
     if api is not REGISTRY:

@@ -14,19 +14,22 @@ from gateway.console.user_context import UserContext
 from gateway.http.logins import BEARER, WITH_PASSWORD, AuthenticatedUser, Credentials, Logins, Password
 
 CONTEXTS_MAX: Final = 100
-"""The most logins that keep their poller and findings. Others get new ones when they return."""
+"""The most logins whose poller and findings are cached. An evicted login gets new ones when it returns."""
 
 
 class Authenticator(Protocol):
     def fields(self) -> Collection[str]:
-        """Returns the fields of the form: some of user, password and bearer. Raises ClientError."""
+        """Returns the fields that the login form needs: some of user, password and bearer. Raises ClientError."""
 
     def user_context(self, credentials: Credentials) -> UserContext:
-        """Called for each request. Raises LoginRefusedError, or another ClientError if the cluster is unavailable."""
+        """Checks a request's credentials, and returns their user context.
+
+        Raises LoginRefusedError, or another ClientError if the cluster is unavailable.
+        """
 
 
 class PasswordAuthenticator:
-    """Everyone who knows the password shares the console's own Kafka login."""
+    """Logs users in with the console's own password. They all share the console's Kafka login."""
 
     def __init__(self, password: str, user_context: UserContext) -> None:
         self._digest = _digest(password)
@@ -42,14 +45,14 @@ class PasswordAuthenticator:
 
 
 class SaslAuthenticator:
-    """Each login has its own user context, whose contents the cluster's ACLs decide."""
+    """Logs users in with their Kafka credentials. Each gets its own user context, limited by the cluster's ACLs."""
 
     def __init__(self, logins: Logins, new_context: Callable[[AuthenticatedUser, Credentials], UserContext]) -> None:
         self._logins = logins
         self._new_context = new_context
         self._lock = threading.Lock()
         self._contexts: OrderedDict[Credentials, UserContext] = OrderedDict()
-        """Keyed by the whole credentials, because a user and a token may have the same name."""
+        """The cached user contexts, keyed by the whole credentials, because a user and a token may share a name."""
 
     def fields(self) -> Collection[str]:
         offered = self._logins.mechanisms()

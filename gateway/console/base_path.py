@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 _LINK: Final = re.compile(r' (?:href|src|action|formaction|data-(?:load|live-from|copy))="(?=/)')
-"""Only templates can write this, because the quotes in all values are escaped."""
+"""Matches the start of an absolute link in HTML. User data cannot match, because its quotes are escaped."""
 
 
 def prefix_links(html: str, base_path: str) -> str:
@@ -21,7 +21,7 @@ def prefix_links(html: str, base_path: str) -> str:
 
 
 class BasePathMiddleware:
-    """Also serves paths without the prefix, because many proxies remove it."""
+    """Serves the console under a path prefix. It also accepts paths without it, because many proxies remove it."""
 
     def __init__(self, app: ASGIApp, base_path: str) -> None:
         self._app = app

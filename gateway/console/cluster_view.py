@@ -22,13 +22,15 @@ class TopicRow(NamedTuple):
     replicas: int
     records: int | None
     size: int | None
-    """Records and size are None unless the brokers report them for all partitions. `records` is an upper bound: it
-    counts offsets, including those of compacted records and transaction markers."""
+    """The topic's size in bytes. Like `records`, it is None unless the brokers report it for all partitions.
+
+    `records` is an upper bound: it counts offsets, including those of compacted records and transaction markers.
+    """
     records_per_s: float
     trouble: str
-    """A short description of its partitions' problem, if any."""
+    """A short description of a problem with the topic's partitions; empty if there is none."""
     remote_size: int | None = None
-    """None unless the topic is tiered, and the brokers report this for all partitions."""
+    """The topic's bytes in tiered storage. None unless the brokers report them for all partitions."""
 
 
 @dataclass(frozen=True)
@@ -41,7 +43,7 @@ class ClusterView:
     """The bytes of each partition, as its leader has them."""
     points: tuple[Point, ...] = ()
     has_rates: bool = True
-    """False for the first poll, because a rate needs two."""
+    """Whether the rates are meaningful. False for the first poll, because a rate needs two."""
     remote_sizes: Mapping[TopicPartition, int] = field(default_factory=dict)
     """The bytes of each tiered partition in remote storage."""
     time_lags: Mapping[str, TimeLag] = field(default_factory=dict)
@@ -102,7 +104,7 @@ class ClusterView:
 
 
 def sum_sizes(sizes: Mapping[TopicPartition, int]) -> int | None:
-    """Like all totals, it leaves out the internal topics."""
+    """Returns the total size of all topics except the internal ones; None if no sizes are known."""
     return sum(size for each, size in sizes.items() if each.topic not in INTERNAL_TOPICS) if sizes else None
 
 

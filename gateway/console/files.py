@@ -1,4 +1,4 @@
-"""Downloads. They are always attachments, because a browser could render a record as a page."""
+"""Serves record downloads. They are always attachments, because a browser could render a record as a page."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def all_records(request: Request) -> Response:
 
 
 async def _stream(first: bytes, rest: Generator[bytes, None, None], *, is_csv: bool) -> AsyncIterator[bytes]:
-    """Stops reading as soon as the browser disconnects, even while a search finds nothing."""
+    """Yields a download's pieces, and stops when the browser disconnects, even while a search finds nothing."""
     piece: bytes | None = first
     try:
         while piece is not None:
@@ -88,5 +88,5 @@ def part_of_record(request: Request) -> Response:
 
 
 def _saved_as(name: str) -> dict[str, str]:
-    """The name comes from a topic name, which needs no escaping in a header."""
+    """Returns the header that makes a response a download. `name` is made from a topic name, so needs no escaping."""
     return {"content-disposition": f'attachment; filename="{name}"'}

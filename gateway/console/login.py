@@ -24,7 +24,7 @@ LOG_IN: Final = "/login"
 LOG_OUT: Final = "/logout"
 COOKIE: Final = "barnabas-console-session"
 FORM_BYTES_MAX: Final = 128 << 10
-"""The login form is unauthenticated, and this is enough for a token."""
+"""The size limit of the login form. It is low because anyone can send it, but fits a bearer token."""
 
 
 def without_login(app: ASGIApp, user_context: UserContext) -> ASGIApp:

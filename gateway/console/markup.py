@@ -11,7 +11,7 @@ from markupsafe import escape as as_html
 from common.escaping import escape
 
 COLOURED_MAX: Final = 100_000
-"""Longer JSON stays plain, because a browser would take seconds for its elements."""
+"""The longest JSON that is highlighted. A browser would take seconds to render more."""
 FOLDS_MAX: Final = 2000
 FOLD_DEPTH_MAX: Final = 32
 _OVERRIDES: Final = re.compile("[\u202a-\u202e\u2066-\u2069]")

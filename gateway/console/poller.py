@@ -33,7 +33,7 @@ from protocol.messages.describe_cluster import DescribeClusterRequest, DescribeC
 PAUSE_S: Final = 2.0
 """The poll interval. It is longer if a poll takes longer."""
 FIRST_PAUSE_S: Final = 0.5
-"""Shorter, so that the first rates appear soon."""
+"""The pause after the first poll. It is short, so that the first rates appear soon."""
 WATCHED_S: Final = 20.0
 """How long polling continues after the last request."""
 FIRST_POLL_S: Final = 15.0
@@ -177,7 +177,10 @@ class _Sampler:
 
 
 def _may_describe_cluster(client: Client) -> bool:
-    """Otherwise each poll of the sizes would count as a failed request. Returns True if the cluster does not say."""
+    """Whether the user may describe the cluster; True if that is unknown.
+
+    Sizes are polled only then, because each denied poll would count as a failed request.
+    """
     try:
         response = client.ask(
             DescribeClusterRequest(include_cluster_authorized_operations=True), DescribeClusterResponse

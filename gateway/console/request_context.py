@@ -25,7 +25,7 @@ class Fields(dict[str, str]):
 
 
 class RequestContext(ExitStack):
-    """Borrows a client on first use, and returns it at the end of the `with` block."""
+    """Everything that a view needs for one request. It borrows a client on first use, until the `with` block ends."""
 
     def __init__(self, request: Request, filled: Mapping[str, str] | None = None) -> None:
         super().__init__()
@@ -44,7 +44,7 @@ class RequestContext(ExitStack):
 
     @property
     def serde(self) -> Serde:
-        """Raises ClientError without a registry."""
+        """The user's Schema Registry serializer. Raises ClientError if no registry is configured."""
         if self.user_context.serde is None:
             raise UnknownNameError(
                 "No Schema Registry is configured for this console: start it with `--schema-registry URL`"

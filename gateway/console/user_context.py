@@ -25,13 +25,13 @@ class UserContext(NamedTuple):
     doctor: Doctor
     series: SeriesReader
     serde: Serde | None = None
-    """None without a registry."""
+    """The serializer for records with schemas. None if no Schema Registry is configured."""
     user: str = ""
     """The user's name; empty if everyone shares the console's own login."""
 
 
 class ConsoleConfig(NamedTuple):
-    """The same for all users."""
+    """The console's settings, which are the same for all users."""
 
     bootstrap: str
     """The address by which the console itself reaches the cluster."""
@@ -42,7 +42,7 @@ class ConsoleConfig(NamedTuple):
     base_path: str = ""
     """The prefix of all URLs, without a slash at its end."""
     advertised: Sequence[Address] = ()
-    """The addresses for clients of the node that serves the console; empty for `barnabas console`."""
+    """The client addresses that the console's node advertises. Empty for a standalone `barnabas console`."""
     has_saved_connection: bool = False
     """Whether commands find the cluster without options, as after `barnabas init`."""
 

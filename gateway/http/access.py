@@ -1,4 +1,4 @@
-"""Requires an access key where the pages grant more than their callers could do anyway.
+"""Requires an access key for the console, where it would otherwise give visitors more access than they have.
 
 That is the case if the gateway has its own Kafka credentials, or listens beyond this machine. The key is in the URL
 that is printed at startup, and afterwards in a cookie.
@@ -22,7 +22,7 @@ OPEN_PATHS: Final = ("/static/",)
 
 class AccessKeyMiddleware:
     def __init__(self, app: ASGIApp, key: str, refuse: Callable[[Request], Response]) -> None:
-        """`refuse` renders the page for requests without the key."""
+        """Wraps `app` so that it requires `key`. `refuse` renders the page for requests without it."""
         self._app = app
         self._key = key
         self._refuse = refuse
@@ -48,18 +48,19 @@ class AccessKeyMiddleware:
 
 
 def cookie_of(request: Request, name: str) -> str:
-    """Returns the name with the port: cookies go to all ports of a host, and another console may be there."""
+    """Returns a cookie name that includes the port, because cookies are shared with consoles on a host's other
+    ports."""
     return f"{name}-{request.headers.get('host', '').rpartition(']')[2].partition(':')[2] or 80}"
 
 
 def here(request: Request) -> str:
-    """Returns the address of a request on this server, without the key."""
+    """Returns a request's path and query, without the access key."""
     query = urlencode([(name, text) for name, text in request.query_params.multi_items() if name != FIELD])
     return within(quote(request.scope["path"]) + (query and f"?{query}"))
 
 
 def within(address: str) -> str:
-    """Returns an address that stays on this server. Two slashes would lead to another host."""
+    """Turns an address into a path on this server, for a safe redirect. Two leading slashes would name another host."""
     return "/" + quote(address, safe="/?&=%+").lstrip("/")
 
 

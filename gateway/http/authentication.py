@@ -20,7 +20,7 @@ _CHALLENGE: Final = {"www-authenticate": 'Basic realm="barnabas", charset="UTF-8
 
 
 def credentials_of(header: str) -> Credentials:
-    """Raises LoginRefusedError."""
+    """Parses a Basic or Bearer Authorization header. Raises LoginRefusedError."""
     scheme, _, rest = header.strip().partition(" ")
     if scheme.lower() == "bearer":
         return Token(rest.strip())
@@ -43,7 +43,7 @@ def build_challenge(error: LoginRefusedError) -> ApiError:
 
 
 class HeaderAuthenticator:
-    """For use on one event loop."""
+    """Authenticates requests by their Authorization header, with a short cache. Use it on one event loop only."""
 
     def __init__(self, logins: Logins, clock: Callable[[], float] = time.monotonic) -> None:
         self._logins = logins
@@ -53,7 +53,10 @@ class HeaderAuthenticator:
         self._executor = KeyedExecutor("authentication", THREADS_MAX, per_key=1)
 
     async def of(self, request: Request) -> AuthenticatedUser:
-        """Raises ApiError (401) without valid credentials, and ClientError if the cluster is unavailable."""
+        """Returns a request's user.
+
+        Raises ApiError (401) for bad credentials, and ClientError if the cluster is down.
+        """
         header = request.header("authorization")
         key = sha256(header.encode()).digest()
         if self._clock() >= self._until_s or len(self._recent) >= USERS_MAX:

@@ -16,7 +16,7 @@ CLIENTS_MAX: Final = 16
 """The most requests that use the cluster concurrently."""
 WAIT_S: Final = 10.0
 AGE_S: Final = 30.0
-"""An older client is replaced, because the cluster may have other brokers by now."""
+"""The age at which a pooled client is replaced, because the cluster may have other brokers by then."""
 
 
 class ClientPool:
@@ -29,11 +29,11 @@ class ClientPool:
         self._lock = threading.Lock()
         self._is_closed = False
         self._known_addresses: Sequence[Address] = ()
-        """A new client also tries these brokers, because the bootstrap servers may be down by then."""
+        """The last known broker addresses. New clients also try these, because the bootstrap servers may be down."""
 
     @contextmanager
     def lend(self) -> Iterator[Client]:
-        """Raises ClientError if the pool is exhausted."""
+        """Lends a client for a `with` block. Raises ClientError if none becomes free in time."""
         if not self._free.acquire(timeout=WAIT_S):
             raise ClientError(f"{CLIENTS_MAX} other requests are in progress: try again in a moment")
         try:
@@ -44,9 +44,11 @@ class ClientPool:
 
     @contextmanager
     def lend_without_limit(self, *, is_for_writing: bool = False) -> Iterator[Client]:
-        """For a caller that limits its concurrent requests itself.
+        """Lends a client without waiting for a free slot, for callers that limit their concurrency themselves.
 
-        A throttled client goes only to writes, and first, so that they keep to the quota and delay nothing else."""
+        Throttled clients are lent only to writes, which get them first, so that writes obey the quota and delay nothing
+        else.
+        """
         since, client = self._take(is_for_writing)
         is_usable = False
         try:

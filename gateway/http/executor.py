@@ -27,7 +27,7 @@ class _Limit(asyncio.Semaphore):
 
 
 class KeyedExecutor:
-    """For use on one event loop."""
+    """A thread pool that limits concurrent work per key and per user. Use it on one event loop only."""
 
     def __init__(self, name: str, threads_max: int, per_key: int, wait_s: float = WAIT_S) -> None:
         self._threads = ThreadPoolExecutor(threads_max, name)
@@ -37,11 +37,14 @@ class KeyedExecutor:
         self._limits: dict[Hashable, _Limit] = {}
 
     async def run(self, key: Hashable, work: Callable[[], T], user: str = "") -> T:
-        """A `user` has keys of its own, and a quarter of the threads at most. Raises BusyError, too."""
+        """Runs blocking work on a thread once its key has a free slot. Raises BusyError if that takes too long.
+
+        Each `user` has separate keys, and at most a quarter of the threads.
+        """
         return await self.admit(key, lambda: self.on_thread(work), user)
 
     async def admit(self, key: Hashable, work: Callable[[], Awaitable[T]], user: str = "") -> T:
-        """Does as `run` for work that begins on the event loop, and may call `on_thread`."""
+        """Runs async work under the same limits as `run`. The work may call `on_thread`."""
         own = await self._acquire((user, key), self._per_key)
         try:
             if not user:

@@ -27,7 +27,7 @@ READING_S: Final = 30.0
 
 
 def browser_id_of(request: Request) -> str:
-    """Returns the browser's cookie, or a new one, which `remember` then sets."""
+    """Returns the browser's id from its cookie, or a new id, which `remember` then stores."""
     known = request.cookies.get(COOKIE)
     if known is None:
         known = request.scope.setdefault("barnabas.browser_id", secrets.token_urlsafe())

@@ -24,7 +24,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from common.host_header import host_name, is_own
 
 BODY_BYTES_MAX: Final = 8 << 20
-"""A form with a record of 1 MB, each byte of which may be written as three."""
+"""The size limit of a request body. It fits a form with a 1 MB record, whose URL encoding can triple its size."""
 READING: Final = ("GET", "HEAD")
 POLICY: Final = (
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; "
@@ -99,8 +99,11 @@ class ApiGuard:
     def __init__(
         self, app: ASGIApp, names: Collection[str] | None, origins: str = "", methods: str = "", headers: str = ""
     ) -> None:
-        """With `names`, the Host must be this server's. `origins` are the sites that may use it, or `*`. They may use
-        these `methods` and `headers`, by default all. The three are comma-separated lists."""
+        """Wraps an API with checks of the Host and Origin headers.
+
+        With `names`, the Host must be this server's. `origins` are the sites that may use the API, or `*`. They may use
+        these `methods` and `headers`, by default all. The three are comma-separated lists.
+        """
         self._names = None if names is None else frozenset(name.lower() for name in names)
         self._origins = [each.rstrip("/") for each in _listed(origins)]
         self._methods = _listed(methods.upper()) or ["*"]
@@ -137,7 +140,7 @@ def _listed(text: str) -> list[str]:
 
 
 def _declared_bytes(headers: Mapping[str, str]) -> int:
-    """Returns the declared body size. A request that declares none may be of any size."""
+    """Returns a request's Content-Length. A chunked request may be of any size, so it counts as too large."""
     if "transfer-encoding" in headers:
         return BODY_BYTES_MAX + 1
     return int(headers.get("content-length", "0"))  # The parser lets nothing else through.

@@ -42,7 +42,7 @@ WAIT_S: Final = 10.0
 SECRET_CHARACTERS_MAX: Final = 32 << 10
 BEARER: Final = "OAUTHBEARER"
 WITH_PASSWORD: Final = ("SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN")
-"""In the order in which they are tried. PLAIN is last, because it sends the password itself."""
+"""The SASL mechanisms for passwords, in the order tried. PLAIN is last, because it sends the password itself."""
 _TOKEN: Final = re.compile(r"[\w.~+/-]+=*", re.ASCII)  # RFC 6750
 
 
@@ -64,7 +64,7 @@ class AuthenticatedUser(NamedTuple):
     name: str
     """The user's name or the token's subject, for display only: the cluster determines the principal."""
     settings: Settings
-    """With the user's own credentials."""
+    """The client settings with this user's credentials."""
     clients: ClientPool
 
 
@@ -89,7 +89,10 @@ class Logins:
     def __init__(
         self, addresses: Sequence[Address], settings: Settings, clock: Callable[[], float] = time.monotonic
     ) -> None:
-        """`settings` give the security protocol, the trust store and the timeouts. Their own login is never used."""
+        """Prepares to check logins at a cluster.
+
+        `settings` give the security protocol, the trust store and the timeouts. Their own credentials are never used.
+        """
         self._addresses = addresses
         self._settings = settings
         self._clock = clock
@@ -139,7 +142,10 @@ class Logins:
             each.user.clients.close()
 
     def _is_still_valid(self, key: bytes, known: _CachedLogin) -> bool:
-        """Forgets a login that the cluster refuses. Raises ClientError if the cluster is unavailable."""
+        """Checks a cached login at the cluster if that is due, and forgets it if it is rejected.
+
+        Raises ClientError if the cluster is unavailable.
+        """
         if known.is_recent(self._clock()):
             return True
         try:
@@ -196,7 +202,7 @@ class Logins:
 
 
 def _check(credentials: Credentials) -> None:
-    """Refuses credentials that no SASL message can carry as they are."""
+    """Raises LoginRefusedError for credentials that are empty, too long, or cannot be sent in a SASL message."""
     if isinstance(credentials, Token):
         if len(credentials.text) > SECRET_CHARACTERS_MAX or not _TOKEN.fullmatch(credentials.text):
             raise LoginRefusedError("The token is empty, too long, or has characters that no bearer token has")

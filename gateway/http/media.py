@@ -16,7 +16,7 @@ def media_type(header: str) -> str:
 
 
 def parse_accept(header: str) -> list[str]:
-    """Returns the ranges of a header `Accept`, the most wanted first. A request without one accepts any type."""
+    """Returns the media ranges of an `Accept` header, most preferred first. An empty header accepts any type."""
     weights = {ANY if (name := media_type(each)) == "*" else name: _weight(each) for each in header.split(",")}
     weights.pop("", None)
     ranges = sorted((each for each in weights if weights[each] > 0), key=lambda each: (-weights[each], each.count("*")))

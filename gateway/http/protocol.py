@@ -1,4 +1,4 @@
-"""uvicorn's HTTP/1.1 protocol on httptools (llhttp), with the three things that it lacks.
+"""uvicorn's HTTP/1.1 protocol on httptools (llhttp), extended with header limits and ignoring of upgrades.
 
 It has no limit on the size of headers, nor on the time until they are complete. And it drops the body of a request that
 offers an upgrade, as Java's HttpClient does for HTTP/2 by default. uvicorn's protocol on h11 costs a REST write half as

@@ -26,28 +26,30 @@ class ServiceConfig(NamedTuple):
     settings: Settings
     """The service's own client settings. Users' logins share their protocol and trust store."""
     url: str
-    """Other processes reach the service here: `scheme://host:port`."""
+    """The URL at which other processes reach the service: `scheme://host:port`."""
     properties: Mapping[str, str]
     """The service's settings, under Confluent's names."""
     has_logins: bool = False
-    """Whether each request must bring the login of a user of the cluster, whose ACLs then decide."""
+    """Whether each request must log in as a Kafka user, whose ACLs then apply."""
     is_on_node: bool = False
 
 
 class Service(NamedTuple):
     app: ASGIApp
     is_busy: Callable[[], bool] = lambda: False
-    """Whether the process must stay although no request comes."""
+    """Returns whether the service must keep the process alive even without requests."""
     close: Callable[[], None] = lambda: None
-    """Leaves the groups of the service. It blocks for a few seconds at most."""
+    """Shuts the service down, leaving its groups. It blocks for a few seconds at most."""
 
 
 class LazyService:
     """A service that is created at its first request, so that an unused one costs nothing."""
 
     def __init__(self, make: Callable[[], Service], on_health_check: Callable[[bool], None] | None = None) -> None:
-        """`make` raises ClientError if the settings of the service cannot be used. `on_health_check` gets the
-        result of each health check, which then does not count as a request."""
+        """Wraps a service that `make` creates on first use. `make` raises ClientError for invalid settings.
+
+        `on_health_check` gets the result of each health check, which then does not count as a request.
+        """
         self._on_health_check = on_health_check
         self.is_healthy: bool | None = None
         self._make = make

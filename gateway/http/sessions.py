@@ -15,7 +15,7 @@ from typing import Final, Generic, NamedTuple, TypeVar
 T = TypeVar("T")
 
 SESSIONS_MAX: Final = 1000
-"""Above this, the least recently used session ends."""
+"""The most login sessions. Above this, the least recently used one ends."""
 IDLE_S: Final = 2 * 3600.0
 LIFE_S: Final = 12 * 3600.0
 ATTEMPTS_MAX: Final = 10
@@ -65,7 +65,10 @@ class LoginRateLimiter:
         self._counts: OrderedDict[bytes, tuple[float, int]] = OrderedDict()
 
     def allow(self, source: str) -> bool:
-        """Counts an attempt before it is checked, so that concurrent attempts gain nothing."""
+        """Counts a login attempt, and returns whether it may proceed.
+
+        Counting first also limits concurrent attempts.
+        """
         now_s = self._clock()
         while self._counts and now_s - next(iter(self._counts.values()))[0] >= ATTEMPTS_S:
             self._counts.popitem(last=False)
@@ -81,5 +84,5 @@ class LoginRateLimiter:
 
 
 def _key(text: str) -> bytes:
-    """A digest has a fixed size, and its lookup time reveals nothing about the text."""
+    """Hashes a token or source for use as a dict key: the size is fixed, and lookup times reveal nothing."""
     return sha256(text.encode(errors="replace")).digest()

@@ -18,7 +18,10 @@ class HealthCheck:
         self._running: asyncio.Task[None] | None = None
 
     async def answer(self, request: Request) -> object:
-        """A refused login gets its 401 only from a healthy registry, so that an outdated password hides no failure."""
+        """Handles a health check request.
+
+        A rejected login gets its 401 only from a healthy registry, so that an outdated password hides no failure.
+        """
         try:
             if self._authenticator is not None:
                 await self._authenticator.of(request)
@@ -33,7 +36,7 @@ class HealthCheck:
         return {}
 
     async def _check(self) -> None:
-        """Concurrent requests share one check."""
+        """Checks the registry's health. Concurrent requests share one check."""
         if self._running is None or self._running.done():
             self._running = asyncio.create_task(self._registry.check_health())
         await asyncio.shield(self._running)

@@ -27,7 +27,7 @@ _SPELLINGS: Final = {
     "validates_fields": ("schema.validate.fields",),
     "has_mutable_modes": ("mode.mutability",),
 }
-"""The keys of each field. The first one that is set counts."""
+"""The property names for each field of `Options`. The first one that is set applies."""
 KEYS: Final = (*(key for keys in _SPELLINGS.values() for key in keys), TOPIC_CONFIG)
 
 
@@ -50,7 +50,7 @@ class Options(NamedTuple):
 
 
 def options_of(properties: Mapping[str, str]) -> Options:
-    """Raises ClientError."""
+    """Parses a registry's options from its properties. Raises ClientError."""
     configs = {key.removeprefix(TOPIC_CONFIG): text for key, text in properties.items() if key.startswith(TOPIC_CONFIG)}
     options = Options(topic_configs=configs)
     for field, keys in _SPELLINGS.items():

@@ -41,13 +41,13 @@ REQUEST_S: Final = 5.0
 PAUSE_S: Final = 0.02
 FORWARD_PAUSE_S: Final = 0.2
 HEALTH_PATIENCE: Final = 0.75
-"""The part of a request's timeout for which a health check waits for an election or a new connection."""
+"""The fraction of the request timeout for which a health check waits for an election or a new connection."""
 _NO_LEADER_THERE: Final = (errors.FORWARDING_FAILED, errors.NO_LEADER)
 
 
 class Registry:
     def __init__(self, config: ServiceConfig, options: Options) -> None:
-        """Raises ClientError."""
+        """Creates a registry without starting it. Raises ClientError."""
         self._config = config
         self._options = options
         self._timeout_s = options.timeout_ms / 1000
@@ -78,7 +78,7 @@ class Registry:
             self._election.start()
 
     async def is_unused(self) -> bool:
-        """Whether `start` would have to create the topic. Raises ClientError."""
+        """Whether the registry has not started and its topic does not exist yet. Raises ClientError."""
 
         def is_missing() -> bool:
             with closing(self._topic(REQUEST_S)) as topic:
@@ -142,7 +142,7 @@ class Registry:
                 await asyncio.sleep(PAUSE_S)
 
     async def answer(self, row: Route, request: Request, user: str) -> Any:
-        """Raises ApiError and ClientError."""
+        """Executes a call according to its route's mode, and returns the response. Raises ApiError or ClientError."""
         if row.mode is not ExecutionMode.LASTING:
             with self._count_waiting():
                 return await self._handle_fresh(row, request, user)
@@ -167,8 +167,11 @@ class Registry:
         return await self._change(row, request, body, user) if known is None else known
 
     def _prepare(self, row: Route, call: Call) -> Any:
-        """Returns the response if no change is needed. Otherwise the leader decides once on trial: that caches the
-        parsed schemas and their comparisons, so the writer is not held up by them."""
+        """Returns the response if a request needs no change, otherwise None.
+
+        In that case the leader also does a dry run. That caches the parsed schemas and their comparisons, so that they
+        do not hold up the writer.
+        """
         assert row.shortcut is not None
         known = row.shortcut(call)
         if known is None and self._election.is_leader():
@@ -194,7 +197,7 @@ class Registry:
         return await _run(self._parsing, request, work)
 
     async def _change(self, row: Route, request: Request, body: bytes, user: str) -> Any:
-        """Makes the change here or at the leader, and outlasts an election."""
+        """Makes a change here or forwards it to the leader, retrying while an election is in progress."""
         until_s = time.monotonic() + self._timeout_s
         is_forwarded = request.header(FORWARDED).lower() == "true"
         failure: ApiError | None = None
@@ -281,7 +284,7 @@ class Registry:
 
 
 async def _run(executor: KeyedExecutor, request: Request, work: Callable[[], Any]) -> Any:
-    """A request waits only for others of its kind and subject."""
+    """Runs a request's work on a thread, queued only behind requests with the same method and path."""
     try:
         return await executor.run((request.method, request.scope["raw_path"]), work)
     except BusyError as error:
@@ -299,7 +302,7 @@ def _is_retriable(problem: ClientError | None) -> bool:
 
 
 def _is_once_only(request: Request) -> bool:
-    """Returns whether a retry could delete a second version."""
+    """Whether a request must not be retried, because repeating a DELETE of `latest` would delete a second version."""
     return request.method == "DELETE" and not request.names.get("version", "1").isdecimal()
 
 

@@ -24,7 +24,7 @@ from protocol.errors import ErrorCode
 __all__ = ["KEYS", "registry_of"]
 
 BODY_BYTES_MAX: Final = 4 << 20
-"""The largest schema has half of this, and JSON escapes some of its characters."""
+"""The size limit of a request body. It is twice the largest schema, to allow for JSON escapes."""
 _TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
 
 

@@ -33,16 +33,16 @@ from protocol.message import EncodeError
 T = TypeVar("T")
 
 CALLERS_MAX: Final = 100
-"""The most logins that keep their producers and cached schemas. Others start over at their next request."""
+"""The most logins whose producers and schemas are cached. An evicted one starts afresh at its next request."""
 THREADS_MAX: Final = 256
-"""For the cluster, and again for the registry."""
+"""The size of each of the two thread pools: one for the cluster, and one for the registry."""
 THREADS_PER_KEY: Final = 16
 ON_LOOP_S: Final = 0.5
-"""A thread takes over a write that has no response by then."""
+"""How long a write waits for its response on the event loop, before a thread takes over."""
 REGISTRY_S: Final = 30.0
 ADVERTISING: Final = ("advertised.listeners", "host.name")
 OPAQUE: Final = "token"
-"""The name of every user whose token has no subject."""
+"""The user name for any bearer token that has no subject."""
 
 
 class _Kept(NamedTuple):
@@ -52,7 +52,7 @@ class _Kept(NamedTuple):
 
 
 class _Executors(NamedTuple):
-    """The registry has threads of its own, so that requests without schemas never wait for it."""
+    """The thread pools for cluster and registry work, separate so that requests without schemas never wait for it."""
 
     cluster: KeyedExecutor
     registry: KeyedExecutor
@@ -64,20 +64,20 @@ class Caller:
     ) -> None:
         self._executors = executors
         self.owner = owner
-        """The same for all requests of a user, also after a new password or token."""
+        """An identifier of the user that stays the same after a new password or token."""
         self.user = user
         self._kept = kept
         self._settings = settings
 
     @property
     def subjects(self) -> Subjects:
-        """Raises ApiError if the proxy has no registry."""
+        """The caller's access to the Schema Registry. Raises ApiError if the proxy has none."""
         if self._kept.subjects is None:
             raise ApiError(SERIALIZATION_FAILED, "The proxy has no Schema Registry: set schema.registry.url")
         return self._kept.subjects
 
     def json_writer(self, part: str) -> Callable[[msgspec.Raw], bytes]:
-        """Returns the function that gives the stored bytes of a `key` or a `value` in JSON."""
+        """Returns the function that serializes a JSON `key` or `value` into the bytes to store."""
         return normalize if part == "key" and self._settings.normalizes_keys else compact
 
     async def run(self, key: Hashable, work: Callable[[], T], *, uses_registry: bool = False) -> T:
@@ -99,11 +99,14 @@ class Caller:
         raise refusal
 
     async def write(self, topic: str, records: Sequence[NewRecord]) -> list[Outcome]:
-        """Does as `Producer.write`."""
+        """Produces records to a topic as the caller, and returns an outcome for each, like `Producer.write`."""
         return await self._executors.cluster.admit(("write", topic), lambda: self._write(topic, records), self.owner)
 
     async def _write(self, topic: str, records: Sequence[NewRecord]) -> list[Outcome]:
-        """A small write that succeeds soon stays on the event loop, because a thread would double its CPU time."""
+        """Produces records.
+
+        A small, quick write stays on the event loop, because a thread would double its CPU time.
+        """
         producers, on_thread = self._kept.producers, self._executors.cluster.on_thread
         producer = producers.pop() if producers else Producer(self._settings.compression)
         with self.client(is_for_writing=True) as client:
@@ -121,7 +124,7 @@ class Caller:
 
 
 class Body(msgspec.Struct, forbid_unknown_fields=True):
-    """A part of a request. A misspelt field is refused, because its default could commit or delete records."""
+    """The base class of request bodies. Unknown fields are rejected, as a typo could commit or delete records."""
 
 
 class Call(NamedTuple):
@@ -142,7 +145,7 @@ class Call(NamedTuple):
 
 class Callers:
     def __init__(self, config: ServiceConfig, settings: ProxySettings) -> None:
-        """Raises ClientError for bad properties."""
+        """Prepares the proxy's authentication and thread pools. Raises ClientError for invalid properties."""
         own = _with_timeout(config.settings, settings.cluster_timeout_ms / 1000)
         self._settings = settings
         self._url = config.url
@@ -157,7 +160,7 @@ class Callers:
         )
 
     async def of(self, request: Request) -> Caller:
-        """Raises ApiError without a good login, where one is needed."""
+        """Returns the caller of a request. Raises ApiError if a login is required and missing or invalid."""
         if self._authenticator is None:
             return Caller("", self._anyone, self._kept_for("", None), self._settings, self._executors)
         user = await self._authenticator.of(request)
@@ -168,7 +171,7 @@ class Callers:
         return Caller(owner, user, self._kept_for(key, header), self._settings, self._executors)
 
     def blocking(self, handler: Callable[[Call], Any]) -> Callable[[Request], Awaitable[Any]]:
-        """Returns a handler that runs this one on a thread, with a client of the caller."""
+        """Wraps a blocking handler, so that it runs on a thread with one of the caller's clients."""
 
         def run(request: Request, caller: Caller, body: bytes) -> Any:
             with caller.client() as client:
@@ -181,7 +184,8 @@ class Callers:
         return handle
 
     def base_url(self, request: Request) -> str:
-        """Returns the address at which the caller reaches the proxy, unless the properties name one."""
+        """Returns the proxy's base URL: the configured one if there is one, otherwise from the request's Host
+        header."""
         host = request.header("host")
         return f"{request.scope['scheme']}://{host}" if host and not self._is_url_fixed else self._url
 

@@ -25,7 +25,7 @@ TOPIC_NOT_FOUND: Final = 40401
 PARTITION_NOT_FOUND: Final = 40402
 CONSUMER_NOT_FOUND: Final = 40403
 UNKNOWN_TOPIC_OR_PARTITION: Final = 40403
-"""Only a write of version 2 has another code for a missing topic."""
+"""The code for a missing topic or partition. Only produce requests of API v2 use other codes."""
 FORMAT_MISMATCH: Final = 40601
 DESERIALIZATION_FAILED: Final = 40801
 CONSUMER_EXISTS: Final = 40902
@@ -93,7 +93,7 @@ _OF_CLUSTER: Final[dict[int, int]] = {
 
 
 def to_api_error(error: ClientError) -> ApiError:
-    """Returns the error response of version 2."""
+    """Maps a cluster or registry error to the error response of API v2."""
     if isinstance(error, RegistryRefusedError):
         code = _OF_REGISTRY.get(error.status, INVALID_SCHEMA if error.status < 500 else KAFKA_RETRIABLE_ERROR)
         return ApiError(code, f"The Schema Registry refuses: {error}")

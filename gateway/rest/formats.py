@@ -38,7 +38,10 @@ def formats_in(header: str) -> list[str]:
 
 @lru_cache(64)
 def format_of(content_type: str) -> str | None:
-    """As Confluent's manual says, a less specific type stands for binary."""
+    """Returns the embedded format that a Content-Type names, or None.
+
+    As with Confluent, a generic type means binary.
+    """
     if _WITHOUT_FORMAT.fullmatch(media_type(content_type)):
         return BINARY
     return next((each for each in formats_in(content_type) if each in FORMATS), None)
@@ -51,7 +54,7 @@ def takes_json(accept: str) -> bool:
 
 
 def from_base64(data: msgspec.Raw) -> bytes:
-    """Line breaks are allowed, because the command `base64` writes them. Raises SerializationError."""
+    """Decodes a base64 JSON string, allowing the line breaks that `base64` writes. Raises SerializationError."""
     text = value_of(bytes(data))
     if not isinstance(text, str):
         raise SerializationError("it must be a string in base64")
@@ -82,7 +85,7 @@ def normalize(data: msgspec.Raw) -> bytes:
 
 
 def _normalize_fraction(text: str) -> msgspec.Raw:
-    """Lays the number out as Java prints a double, but drops no digit."""
+    """Formats a JSON fraction as Java prints a double, but without dropping any digit."""
     number = Decimal(text)
     digits = "".join(map(str, number.as_tuple().digits)).rstrip("0") or "0"
     sign, exponent = "-" * number.is_signed(), number.adjusted() if number else 0

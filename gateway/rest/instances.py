@@ -68,7 +68,7 @@ class Instance:
     ) -> None:
         self.reading = reading
         self.turn = asyncio.Lock()
-        """A request for records holds it until it has delivered them."""
+        """The lock that a request for records holds until it has delivered them."""
         self.consumer = consumer
         self.is_ending = False
         self._idle_s = idle_s
@@ -80,24 +80,28 @@ class Instance:
         self._is_running = False
         """Whether `run` is queued or in progress. It stays set once the instance has ended."""
         self.due_s = self._used_s + idle_s
-        """When the instance has work without a request."""
+        """When the instance next needs to run without a request, for example to send a heartbeat."""
         self._lock = threading.Lock()
         self.ended: Future[None] = Future()
         self.ended.set_running_or_notify_cancel()
 
     def claim(self) -> bool:
-        """Returns whether the caller must have `run` called, because no thread has this instance."""
+        """Marks the instance as running. Returns True if it was not, in which case the caller must schedule `run`."""
         with self._lock:
             was_running, self._is_running, self.due_s = self._is_running, True, math.inf
         return not was_running
 
     def touch(self, settings: Settings) -> None:
-        """Notes a request. New connections use its login, because the first token may have expired."""
+        """Resets the idle timeout, and adopts the request's login for new connections, as the first token may
+        expire."""
         self._used_s = time.monotonic()
         self.consumer.adopt(settings)
 
     def submit(self, job: Callable[[Consumer], T]) -> Future[T]:
-        """Raises ApiError."""
+        """Queues a job for the consumer, and returns its future.
+
+        Raises ApiError if it is ending or the queue is full.
+        """
         future: Future[T] = Future()
         with self._lock:
             if self.is_ending:
@@ -109,7 +113,7 @@ class Instance:
         return future
 
     async def do(self, job: Callable[[Consumer], T]) -> T:
-        """Returns the result of a job. Raises its errors, or ApiError."""
+        """Runs a job on the consumer, and returns its result. Raises the job's errors, or ApiError."""
         try:
             async with asyncio.timeout(JOB_S):
                 return await asyncio.wrap_future(self.submit(job))
@@ -118,7 +122,10 @@ class Instance:
             raise ApiError(KAFKA_RETRIABLE_ERROR, f"The consumer has not answered in {JOB_S:g} s: {cause}") from None
 
     def watch(self) -> Future[None]:
-        """For a job. The future completes when the consumer's state changes, or the instance ends."""
+        """Returns a future that completes when the consumer's state changes or the instance ends.
+
+        Call it from a job.
+        """
         changed: Future[None] = Future()
         self._watch = (self.consumer.state, changed)
         return changed
@@ -130,7 +137,7 @@ class Instance:
         self._wake()
 
     def run(self) -> None:
-        """Works until nothing is due."""
+        """Runs the queued jobs and due heartbeats, and closes the consumer if the instance has ended."""
         try:
             if self._work():
                 return
@@ -160,7 +167,7 @@ class Instance:
                 changed.set_result(None)
 
     def _work(self) -> bool:
-        """Returns whether the instance lives on."""
+        """Runs jobs until none is left. Returns False if the instance has been ended or has timed out."""
         while True:
             wait_s = 0.0 if self.is_ending else self.consumer.maintain()
             self._notify_watcher()
@@ -186,7 +193,7 @@ class Instances:
         self._settings = settings
         self._named: dict[InstanceKey, Instance] = {}
         self._alive: dict[object, tuple[InstanceKey, Instance]] = {}
-        """An instance that is ending still counts here, and its name is free."""
+        """All instances that have not finished closing, including those whose name is already free again."""
         self._lock = threading.Lock()
         self._workers = Workers("rest-consumer")
         self._has_timer = False
@@ -195,7 +202,7 @@ class Instances:
         return len(self._alive)
 
     def create(self, name: InstanceKey, consumer: Consumer, reading: PollSettings) -> None:
-        """Raises ApiError."""
+        """Registers a new consumer instance. Raises ApiError if its name is taken or a limit is reached."""
         key = object()
         with self._lock:
             if name in self._named and not self._named[name].is_ending:
@@ -210,7 +217,7 @@ class Instances:
             self._named[name], self._alive[key] = instance, (name, instance)
 
     def get(self, name: InstanceKey) -> Instance:
-        """Raises ApiError."""
+        """Returns a consumer instance by name. Raises ApiError if it does not exist."""
         instance = self._named.get(name)
         if instance is None or instance.is_ending:
             raise not_found()

@@ -23,7 +23,7 @@ KEYS: Final = (*settings.KEYS, *ADVERTISING)
 
 
 def rest_proxy_of(config: ServiceConfig) -> Service:
-    """Returns at once: the first request connects to the cluster. Raises ClientError for bad properties."""
+    """Creates the REST proxy, which connects at its first request. Raises ClientError for invalid properties."""
     own = settings.proxy_settings(config.properties)
     callers = Callers(config, own)
     consumers = ConsumerCalls(callers, config.addresses, own)

@@ -55,7 +55,7 @@ _NUMBERS: Final = {
     "consumer.heartbeat.interval.ms": ("heartbeat_interval_ms", 1),
     "consumer.auto.commit.interval.ms": ("auto_commit_interval_ms", 0),
 }
-"""The field of each key, and its least value."""
+"""For each numeric property, its field in `ProxySettings` and its minimum."""
 _WORDS: Final[dict[str, tuple[str, Mapping[str, object]]]] = {
     "consumer.enable.auto.commit": ("auto_commit", TRUTHS),
     "consumer.auto.offset.reset": ("auto_offset_reset", RESETS),
@@ -67,7 +67,7 @@ KEYS: Final = (*_NUMBERS, *_WORDS, *access.KEYS)
 
 
 def proxy_settings(properties: Mapping[str, str]) -> ProxySettings:
-    """Raises ClientError."""
+    """Parses the proxy's settings from its properties. Raises ClientError."""
     given = {key: text.strip() for key, text in properties.items() if text.strip()}
     fields: dict[str, object] = {"registry_url": given.get(REGISTRY_URL)}
     fields |= {field: _number(key, given[key], least) for key, (field, least) in _NUMBERS.items() if key in given}
@@ -83,7 +83,7 @@ def proxy_settings(properties: Mapping[str, str]) -> ProxySettings:
 
 
 def word(key: str, text: str, words: Mapping[str, T]) -> T:
-    """Returns the meaning of a word in any case. Raises ClientError."""
+    """Looks up a property's value in `words`, ignoring case. Raises ClientError if it is not there."""
     if text.strip().lower() not in words:
         raise ClientError(f"{key} = {text}: must be one of {', '.join(words)}")
     return words[text.strip().lower()]

@@ -27,7 +27,7 @@ TOPIC_RECORD_NAME: Final = "TOPIC_RECORD_NAME"
 class SchemaSelector(NamedTuple):
     topic: str
     part: str
-    """`key` or `value`."""
+    """The part of the record that the schema is for: `key` or `value`."""
     schema_id: int | None = None
     definition: Definition | None = None
     version: int | None = None
@@ -54,7 +54,10 @@ class Subjects:
         self._chosen: Cache[SchemaSelector, tuple[float, ResolvedSchema]] = Cache(CACHED_CHARACTERS)
 
     def chosen(self, choice: SchemaSelector) -> ResolvedSchema:
-        """Registers a schema that is given as text. Raises ApiError, or the errors of the registry."""
+        """Resolves a producer's choice of schema, registering it if given as text.
+
+        Raises ApiError or registry errors.
+        """
         known = self._chosen.get(choice)
         if known is not None and self._clock() < known[0]:
             return known[1]

@@ -1,4 +1,4 @@
-"""Threads that the consumers share. There are only as many as are blocked at a time."""
+"""A thread pool that the proxy's consumers share. It has only as many threads as are blocked at a time."""
 
 from __future__ import annotations
 
@@ -9,20 +9,20 @@ from collections.abc import Callable
 from typing import Final
 
 IDLE_S: Final = 5.0
-"""A thread ends after this long without work."""
+"""How long a worker thread stays idle before it ends."""
 DELAY_S: Final = 0.1
-"""More threads start once background work has waited this long."""
+"""How long background work may wait before more threads are started."""
 
 
 class Workers:
-    """Thread-safe. The caller limits the work, and the work handles its own errors."""
+    """A thread-safe pool that grows on demand. The caller must limit the work, and the work must handle its errors."""
 
     def __init__(self, name: str) -> None:
         self._name = name
         self._lock = threading.Lock()
         self._waiting: deque[tuple[float, Callable[[], None]]] = deque()
         self._idle: list[threading.Condition] = []
-        """The thread that worked last is woken first, so that surplus threads end."""
+        """The conditions on which idle threads wait. The latest is woken first, so that surplus threads time out."""
         self._count = 0
 
     def submit(self, work: Callable[[], None]) -> None:

@@ -56,7 +56,7 @@ def one_acl(context: RequestContext) -> Mapping[str, Any]:
 
 
 def delete(context: RequestContext) -> str:
-    """Removes the operations that are ticked, and no others."""
+    """Deletes the ACLs for the operations that are ticked in the form, and no others."""
     acl = _find_acl(context)
     gone = [each for each in acl.entries if context.fields[f"may-{each.operation.value}"]]
     if not gone:

@@ -30,7 +30,7 @@ class FormAction(NamedTuple):
     do: Callable[[RequestContext], str]
     """Applies the change, and returns the URL of the page that shows it. Raises ClientError."""
     done: str
-    """A key of `pages.DONE`."""
+    """The key in `pages.DONE` of the message to show after success."""
 
 
 def no_context(context: RequestContext) -> Mapping[str, Any]:

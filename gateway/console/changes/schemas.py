@@ -18,7 +18,7 @@ TYPES: Final = {AVRO: "Avro", JSON: "JSON Schema", PROTOBUF: "Protobuf"}
 
 
 def draft(context: RequestContext) -> Mapping[str, Any]:
-    """Returns the form, with the subject's latest schema at first, and with the verdict after the button `check`."""
+    """Returns the schema form's values: at first the subject's latest schema, and after `check` the verdict."""
     registry, fields = context.serde.registry, context.fields
     found: dict[str, Any] = {"draft": fields, "types": TYPES, "verdict": "", "faults": [], "lines": []}
     if "check" in fields:
@@ -76,7 +76,7 @@ def _reference(line: str) -> Reference:
 
 
 def level(context: RequestContext) -> Mapping[str, Any]:
-    """Without a subject it is the level of the whole registry."""
+    """Returns the compatibility level form's values, for a subject or else for the whole registry."""
     registry = context.serde.registry
     return {
         "own": registry.level(context.fields["subject"] or None),
@@ -99,7 +99,7 @@ def deletion_form(context: RequestContext) -> Mapping[str, Any]:
 
 
 def delete(context: RequestContext) -> str:
-    """Deletes a version, or without one the subject. A permanent deletion has to follow a soft one."""
+    """Deletes a schema version, or the whole subject if none is given. A permanent deletion does a soft one first."""
     registry, fields = context.serde.registry, context.fields
     subject, version = fields["subject"] or _subject(fields), fields["version"]
     has_others = bool(version) and len(registry.versions(subject)) > 1

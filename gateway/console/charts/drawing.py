@@ -15,11 +15,11 @@ from common.quantities import duration_text, size_text
 
 SPAN_MS_MIN: Final = 2000
 GAP_MS: Final = 30_000
-"""Polls further apart are not joined, because polling was paused in between."""
+"""The longest gap between two polls that a line still joins. A longer one means that polling was paused."""
 MARK_WIDTH_MIN: Final = 0.6
-"""A minute without data stays visible in a day."""
+"""The minimum width of a shaded span, so that one minute without data stays visible in a day's chart."""
 _TOPS: Final = (10, 12, 16, 20, 30, 40, 50, 60, 80, 100)
-"""Round numbers whose halves are round too."""
+"""The leading digits allowed for the top of a y axis: round numbers whose halves are round too."""
 _LONG_NUMBER: Final = re.compile(r"\d+(?:,\d{3})+")
 
 
@@ -29,12 +29,12 @@ class Moment(NamedTuple):
     at_ms: int
     """The start of the point."""
     is_recorded: bool = True
-    """False if no broker has recorded it, or the console did not poll."""
+    """Whether there is data for this point. False if no broker recorded it, or the console did not poll."""
     missing_brokers: tuple[int, ...] = ()
     down_brokers: tuple[int, ...] = ()
 
     def find_missing(self, values: Iterable[Value | None]) -> set[int]:
-        """Returns the brokers whose data a point needs. Without a value, any that is missing may have had it."""
+        """Returns the brokers whose data is missing from these values. With no values, returns all missing brokers."""
         if known := list(filter(None, values)):
             return {broker for each in known for broker in each.missing_brokers}
         return set(self.missing_brokers)
@@ -45,9 +45,9 @@ class Timeline(NamedTuple):
     end_ms: int
     moments: Sequence[Moment]
     step_ms: int = 0
-    """The length of a point. It is zero for polls."""
+    """The duration of each point. It is zero for the console's own polls."""
     starts: Sequence[tuple[int, int]] = ()
-    """The times at which brokers have started, with their ids."""
+    """The broker starts, as (time, broker id) pairs."""
 
     def place(self, at_ms: float) -> float:
         return max(0.0, min(100.0, round(100 * (at_ms - self.start_ms) / (self.end_ms - self.start_ms), 2)))
@@ -66,9 +66,9 @@ class Chart(NamedTuple):
     gaps: str = ""
     outages: str = ""
     starts: str = ""
-    """These four are SVG paths."""
+    """The SVG path that marks broker starts. `area`, `gaps` and `outages` are SVG paths too."""
     labels: Sequence[str] = ()
-    """Those of the y axis, from the top."""
+    """The labels of the y axis, from top to bottom."""
     start_ms: int = 0
     end_ms: int = 0
     step_ms: int = 0
@@ -77,7 +77,7 @@ class Chart(NamedTuple):
     caveat: str = ""
     """Why the end of the line may be below the number above the chart."""
     placeholder: str = ""
-    """The text that stands for a chart without any value."""
+    """The text to show instead of a chart that has no values."""
 
 
 def draw(timeline: Timeline, lines: Mapping[str, Series], as_text: Callable[[float], str], top: float) -> Chart:
@@ -119,7 +119,7 @@ def draw(timeline: Timeline, lines: Mapping[str, Series], as_text: Callable[[flo
 
 
 def draw_polls(polls: Iterable[tuple[float, Value | None]], as_text: Callable[[float], str]) -> Chart:
-    """Takes times in seconds with their values, and spreads them over the whole width."""
+    """Draws a chart of the console's own polls, given as (seconds, value) pairs, across the whole width."""
     values: dict[Moment, Value | None] = {}
     last_ms = None
     for at_s, value in polls:
@@ -149,7 +149,7 @@ def _find_runs(flags: Iterable[bool]) -> list[tuple[int, int]]:
 
 
 def _trace(spans: Sequence[tuple[float, float]], heights: Sequence[str | None], first: int, end: int) -> str:
-    """Returns a path through the middles of some points. Where the line begins or ends, it reaches the point's edge.
+    """Returns an SVG path through the middles of the points `first` to `end`, extended to the edges at its ends.
 
     The empty stroke at the end makes a single poll visible.
     """
@@ -238,7 +238,7 @@ def count_of(value: float) -> str:
 
 
 def number_of(value: float) -> str:
-    """One record in a quarter of an hour is not rounded to zero."""
+    """Formats a number with enough digits that small rates, such as one record in 15 minutes, do not show as zero."""
     return count_of(value) if value >= 100 else f"{round(value, 1):g}" if value >= 0.1 else f"{value:.1g}"
 
 

@@ -9,7 +9,7 @@ from gateway.console.charts.drawing import Moment, Timeline
 
 
 def fit_timeline(series: ClusterSeries, lines: Collection[Series]) -> Timeline | None:
-    """Returns the last points of the series, or None if the history has not begun by their end.
+    """Returns the time span that a page's charts should show, or None if nothing was recorded by its end.
 
     It leaves out the time before the history began. It also leaves out the time before any of `lines` began, such as
     that before a topic was created, but only if all brokers were recording. An outage is never left out.

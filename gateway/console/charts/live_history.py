@@ -14,7 +14,7 @@ POINTS_MAX: Final = 160
 
 
 class Figures(NamedTuple):
-    """One value per name. Samples with the same names share `places`, so a value takes four bytes."""
+    """A compact map from names to numbers. Samples with the same names share `places`, so a value takes four bytes."""
 
     places: Mapping[str, int]
     values: Sequence[float]
@@ -29,7 +29,7 @@ class Point(NamedTuple):
     records_per_s: float
     lag: int
     size: int | None
-    """None where the brokers do not show their sizes."""
+    """The total size of the topics in bytes. None if the brokers do not report sizes."""
     topic_rates: Figures
     group_lags: Figures
     partial_lags: frozenset[str]
@@ -38,7 +38,10 @@ class Point(NamedTuple):
     """The brokers that did not respond to the poll."""
 
     def qualify(self, number: float | None, source: str, name: str | None) -> Value | None:
-        """Marks one of its numbers as partial if it may lack a part. `name` is None for a total."""
+        """Wraps a number of this poll in a `Value`, marked as partial if data may be missing.
+
+        `name` is None for a total.
+        """
         if source == "groups" and name is not None:
             return None if number is None else Value(number, name in self.partial_lags)
         is_partial = bool(self.silent_brokers or (source == "groups" and self.partial_lags))

@@ -13,11 +13,11 @@ class TimeRange(NamedTuple):
     points: int
     """The number of points to read, up to the newest."""
     window_ms: tuple[int, int] | None = None
-    """The part of them that the user has zoomed to."""
+    """The start and end time that the user has zoomed to, if any."""
 
 
 class HistoryExtent(NamedTuple):
-    """How far the brokers' history reaches."""
+    """How far back the brokers' time series go, and where they end."""
 
     samples: int
     """The age of the oldest point, in samples."""
@@ -38,7 +38,7 @@ _WINDOW: Final = re.compile(r"([0-9]{1,14})-([0-9]{1,14})")
 
 
 def choose_range(text: str, extent: HistoryExtent | None, *, has_live: bool) -> tuple[str, TimeRange | None]:
-    """Returns the name of a range, and the points to read. The live range has none.
+    """Parses the URL's `range` parameter into a range name and the points to read, which are None for live.
 
     The default is a day, or less while the cluster is new. A range is read by the minute if those points cover it.
     """

@@ -28,16 +28,16 @@ ENTRIES_MAX: Final = 8
 THREADS_MAX: Final = 8
 TIMEOUT_S: Final = 5.0
 PATIENCE_S: Final = 1.0
-"""A page waits no longer for a read. Its next refresh shows the result."""
+"""The longest that a page waits for the time series. If they take longer, its next refresh shows them."""
 FRESH_S: Final = 60.0
 RETRY_S: Final = 5.0
 SAMPLING_S: Final = 1.0
-"""All brokers have finished a sample so long after its time."""
+"""How long after a sample is due all brokers are expected to have finished it."""
 
 
 class Summary(NamedTuple):
     extent: HistoryExtent | None = None
-    """None if no broker has answered with time series."""
+    """How far the brokers' history reaches. None if no broker has returned time series."""
     lags: Mapping[str, LagHistory] = {}
     notes: tuple[str, ...] = ()
     is_pending: bool = False
@@ -60,10 +60,10 @@ class _Answers(NamedTuple):
 
 class _Read(NamedTuple):
     future: Future[tuple[float, Any]]
-    """The result's expiry, and the result."""
+    """The read's future, which gives (expiry time, result)."""
     begun_s: float
     previous: Any
-    """The result that an open page shows meanwhile."""
+    """The previous result, which pages show while this read is in progress."""
 
 
 class SeriesReader:
@@ -71,7 +71,7 @@ class SeriesReader:
         self._connect = connect
         self._lock = threading.Lock()
         self._cache: dict[Hashable, _Read] = {}
-        """From the least recently used."""
+        """The cached reads, least recently used first."""
         self._threads = ThreadPoolExecutor(ENTRIES_MAX, "series")
 
     def read_summary(self, cluster: ClusterView) -> Summary:
@@ -81,7 +81,10 @@ class SeriesReader:
     def read_charts(
         self, cluster: ClusterView, metrics: tuple[Metric, ...], span: TimeRange, name: str | None
     ) -> StoredCharts | None:
-        """`name` selects a topic or a group. Returns None while the brokers are slow to answer."""
+        """Returns the charts of these metrics, or None if the brokers have not responded yet.
+
+        `name` selects one topic or group.
+        """
         sources = {each.source for each in metrics}
         call = ReadSeries(
             resolution=span.resolution,

@@ -24,7 +24,7 @@ class Metric(NamedTuple):
     style: str
     source: Literal["topics", "groups", "node"]
     read: Callable[[ClusterSeries], Mapping[str, Series]]
-    """Returns the lines by their labels."""
+    """Extracts the chart's lines from the cluster's series, keyed by their labels."""
     as_text: Callable[[float], str]
     find_top: Callable[[float], float] = ceiling
 

@@ -1,4 +1,4 @@
-"""Says whether the lag of a group has grown or shrunk over the last minutes. Pure.
+"""Decides whether a group's lag has grown or shrunk over the last minutes. Pure.
 
 The lag of a healthy group rises between its commits and falls with each. So the beginning and the end of the window
 must not overlap.
@@ -18,7 +18,7 @@ SPAN_S_MIN: Final = 120.0
 END_S_MIN: Final = 60.0
 
 LagHistory: TypeAlias = Sequence[tuple[float, float]]
-"""Times in seconds and lags, from the oldest."""
+"""A group's lag over time, as (seconds, lag) pairs, oldest first."""
 
 
 def measure_trend(group: GroupLag, history: LagHistory, progress: Progress | None) -> float | None:

@@ -23,7 +23,7 @@ from gateway.console.records.json_paths import NOT_JSON, NUMBER, PATH, STRING, P
 from gateway.console.records.matchers import Matcher
 
 DEPTH_MAX: Final = 8
-"""The most nested parentheses, and the most steps of a path that get a typed decoder."""
+"""The deepest nesting of parentheses, and also the most path steps for which a typed decoder is built."""
 _ORDERS: Final[dict[str, Callable[[Any, Any], bool]]] = {
     "<": operator.lt,
     "<=": operator.le,
@@ -43,7 +43,7 @@ _CANONICAL: Final = msgspec.json.Encoder(decimal_format="number", order="sorted"
 
 class Combination(NamedTuple):
     combine: Callable[[Iterable[bool]], bool]
-    """`all` or `any`."""
+    """How the operands' results are combined: `all` for && and `any` for ||."""
     operands: Sequence[Matcher]
 
     def may_be_in(self, payload: bytes) -> bool:
@@ -100,7 +100,7 @@ class Condition:
 
 
 def parse_conditions(text: str) -> Matcher:
-    """`&&` binds more tightly than `||`. Raises ClientError."""
+    """Parses a search by JSON fields, in which `&&` binds more tightly than `||`. Raises ClientError."""
     return _Parser(text).parse()
 
 
@@ -192,8 +192,10 @@ def _canonical(text: str) -> bytes | None:
 
 
 def _field_decoder(path: Path) -> tuple[Callable[[bytes], Any], Callable[[Any], Any], Path]:
-    """Returns a decoder that skips all fields beside the path's first names, a function that takes the value of these
-    from its result, and the rest of the path."""
+    """Builds a fast JSON decoder that reads only the leading names of a path, skipping all other fields.
+
+    Returns the decoder, a function that extracts the value from its result, and the rest of the path.
+    """
     steps = [name or "" for name in path[:DEPTH_MAX]]
     names = list(takewhile(lambda name: _is_plain(name) and not name.isdecimal(), steps))
     kind: Any = Any

@@ -21,7 +21,7 @@ class Direction(Enum):
     """The newest records come first."""
     FORWARDS = "f"
     LIVE = "l"
-    """Forwards, without an end."""
+    """Reads forwards, and keeps following new records."""
 
 
 class Span(NamedTuple):
@@ -36,7 +36,7 @@ class Cursor(NamedTuple):
     spans: Mapping[int, Span]
     step: int = STEP
     topic_id: str = ""
-    """In hexadecimal. It reveals a topic that was deleted and created again. Brokers before Kafka 2.8 have none."""
+    """The topic's id in hexadecimal, to detect a recreated topic. Empty with brokers before Kafka 2.8."""
 
     @property
     def left(self) -> int:
@@ -53,7 +53,7 @@ class Cursor(NamedTuple):
 
 
 def parse_cursor(text: str) -> Cursor:
-    """Raises ClientError."""
+    """Parses a cursor from its text in a URL. Raises ClientError."""
     found = _FORM.fullmatch(text)
     if found is None:
         raise ClientError("This URL is incomplete: open the topic again")

@@ -1,4 +1,4 @@
-"""Turns keys and values that name a schema into JSON. Only they make the console call the registry."""
+"""Decodes keys and values that name a schema into JSON. The registry is called only for those."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from protocol.records.record import Record
 
 
 class Json(DecodedJson):
-    """It also keeps the stored bytes, which pages show."""
+    """A key or value decoded into JSON, together with its stored bytes, which pages also show."""
 
     stored: bytes
 
@@ -41,7 +41,7 @@ class RecordDecoder:
         return record
 
     def why_not(self, data: bytes | None, headers: Headers = (), part: str = "value") -> str:
-        """Returns why data that names a schema was not decoded."""
+        """Returns why a key or value that names a schema could not be decoded; empty if there is no such problem."""
         if data is None or isinstance(data, Json) or not names_schema(data, headers, part):
             return ""
         try:

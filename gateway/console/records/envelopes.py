@@ -14,7 +14,7 @@ from gateway.console.records.json_paths import NOT_JSON
 
 _OPERATIONS: Final = {"c": "insert", "u": "update", "d": "delete", "r": "snapshot", "t": "truncate", "m": "message"}
 _ROWS: Final = {"d": "before", "t": "source", "m": "message"}
-"""The field that describes one of Debezium's operations, unless it is `after`."""
+"""The field to show for each Debezium operation. For all other operations it is `after`."""
 _OBJECT: Final = msgspec.json.Decoder(dict[str, msgspec.Raw])
 
 
@@ -22,11 +22,14 @@ class Content(NamedTuple):
     data: bytes
     path: tuple[str, ...] = ()
     label: str = ""
-    """The operation, or the event's type."""
+    """The Debezium operation or CloudEvent type, if any."""
 
 
 def unwrap(data: bytes) -> Content:
-    """Returns the data itself if it is no envelope. A CloudEvent may hold the other two."""
+    """Extracts the content from a Connect, Debezium or CloudEvents envelope. Other data is returned as it is.
+
+    A CloudEvent may contain either of the other two.
+    """
     content, fields = _unwrap_connect(Content(data))
     operation = ""
     if "specversion" in fields and (event_type := _read_string(fields, "type")):
@@ -42,7 +45,7 @@ def unwrap(data: bytes) -> Content:
 
 
 def _unwrap_connect(content: Content) -> tuple[Content, Mapping[str, msgspec.Raw]]:
-    """Also returns the fields of the result."""
+    """Removes a Kafka Connect envelope if there is one, and returns the content with its top-level JSON fields."""
     fields = _read_object(content.data)
     if not _is_connect(fields):
         return content, fields
@@ -68,13 +71,13 @@ def _is_connect(fields: Mapping[str, msgspec.Raw]) -> bool:
 
 
 def _is_debezium(fields: Mapping[str, msgspec.Raw]) -> bool:
-    """Some converters leave out the fields that are null."""
+    """Whether JSON fields look like a Debezium event. `source` counts too, as some converters omit null rows."""
     has_rows = fields.keys() >= {"before", "after"}
     return has_rows or not _read_object(bytes(fields.get("source", b""))).keys().isdisjoint(("connector", "table"))
 
 
 def _select(envelope: Content, fields: Mapping[str, msgspec.Raw], names: Iterable[str], label: str) -> Content:
-    """Takes the first of these fields that has a value. MongoDB's documents are JSON in a string."""
+    """Returns the first non-null field among `names` as the content. JSON in a string, as from MongoDB, is unquoted."""
     for name in names:
         if (data := bytes(fields.get(name, b"null"))) != b"null":
             text = _read_string(fields, name)

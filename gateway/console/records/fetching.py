@@ -1,4 +1,4 @@
-"""Fetches the partitions of one topic for a user who is waiting: a silent cluster soon becomes an error."""
+"""Fetches the partitions of one topic with short timeouts, because a user is waiting for the page."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.records.fetched import Fetched
 
 FETCH_CONFIG: Final = FetchConfig(max_wait_ms=0, max_bytes=8 << 20, partition_bytes=1 << 20)
-"""The console reads only records that exist, so a broker need not wait for more."""
+"""The console's fetch settings. It reads only records that already exist, so brokers need not wait."""
 TIMEOUT_S: Final = 8.0
 """How long a fetcher may receive nothing before it fails with the cause."""
 
@@ -27,7 +27,7 @@ def range_reader(client: Client) -> RangeReader:
 
 
 class SingleFetcher:
-    """Fetches one partition at a time, and never ahead."""
+    """Fetches one partition at a time, without prefetching."""
 
     def __init__(self, client: Client, topic: str, max_bytes: int, *, is_committed: bool) -> None:
         self._client = client
@@ -37,7 +37,7 @@ class SingleFetcher:
         self._leaders: dict[TopicPartition, int | None] = {}
 
     def fetch(self, number: int, offset: int) -> Fetched:
-        """The only error code in the result is OFFSET_OUT_OF_RANGE; the others raise ClientError."""
+        """Fetches a partition from an offset. OFFSET_OUT_OF_RANGE is returned; other errors raise ClientError."""
         return self._client.retry(lambda: self._attempt(TopicPartition(self._topic, number), offset))
 
     def _attempt(self, partition: TopicPartition, offset: int) -> Fetched:

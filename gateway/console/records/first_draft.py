@@ -27,12 +27,12 @@ class TopicSchema(NamedTuple):
     part: str
     schema: Schema
     subject: str | None
-    """None if the topic has no subject of its own, and the schema is that of a record."""
+    """The schema's subject. None if the topic has no subject, and the schema was taken from a record."""
     schema_id: int | str
     message: str | None = None
 
     def fill(self) -> dict[str, str]:
-        """Returns the fields of the form."""
+        """Returns the produce form's fields for this schema, with an example value."""
         try:
             example = msgspec.json.format(json_values.dump(example_of(self.schema, self.message)), indent=2).decode()
         except InvalidValueError:
@@ -46,7 +46,10 @@ class TopicSchema(NamedTuple):
 
 
 def find_schemas(client: Client, serde: Serde, topic: str) -> list[TopicSchema]:
-    """Takes the newest version of TOPIC-key and TOPIC-value, or else a late record's schema. Raises ClientError."""
+    """Returns a topic's key and value schemas: the latest of TOPIC-key and TOPIC-value, or else a recent record's.
+
+    Raises ClientError.
+    """
     found, seen = [], _decode_late_records(client, serde, topic)
     for part in ("key", "value"):
         subject, decoded = Source(topic, part).subject, seen.get(part)

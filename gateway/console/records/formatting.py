@@ -17,7 +17,10 @@ _INNER_KEYS: Final = ("int32", "int64", "uuid")
 
 
 class Formats(NamedTuple):
-    """Names of `admin.formats`. An empty one means the schema if there is one, and the stored bytes otherwise."""
+    """The formats chosen for keys, values and headers, by their names in `admin.formats`.
+
+    An empty name means the schema if there is one, and otherwise the stored bytes.
+    """
 
     key: str = ""
     value: str = ""
@@ -30,12 +33,12 @@ class Formatted(bytes):
     format: str
     stored: bytes
     problem: str = ""
-    """Why the data is not in the format. It is then unchanged."""
+    """Why the data could not be decoded in this format, in which case it is left unchanged."""
 
 
 class RecordFormatter:
     def __init__(self, decoder: RecordDecoder | None, chosen: Formats) -> None:
-        """Raises FormatError for an unknown format."""
+        """Creates a formatter for the chosen formats. Raises FormatError if one is unknown."""
         for name in filter(None, chosen):
             formats.check_name(name)
         self._decoder = decoder

@@ -17,7 +17,7 @@ Path: TypeAlias = tuple[str | None, ...]
 COLUMNS_MAX: Final = 12
 STRING: Final = r'"(?:[^"\\]|\\.)*+"'
 NUMBER: Final = re.compile(r"-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d{1,9})?", re.ASCII)
-"""As JSON writes it. Leading zeros mark a text, such as a postal code."""
+"""Matches a JSON number. Digits with leading zeros, such as a postal code, do not match and count as text."""
 _WORD: Final = r"""[^\s.,\[\]()=<>!&|*~"']++"""
 # Atomic groups, because a possessive repeat of a group keeps a partial match before Python 3.11.5 (gh-106052).
 _NAME: Final = rf"{_WORD}(?>(?: {_WORD})*)"
@@ -30,7 +30,7 @@ NOT_JSON: Final = (msgspec.DecodeError, UnicodeError, RecursionError, Arithmetic
 
 
 def parse_path(text: str) -> Path:
-    """`text` must match PATH. A leading `$` is the whole document. Raises ClientError."""
+    """Parses a JSON path that matches PATH. A leading `$` is the whole document. Raises ClientError."""
     steps = _STEP.findall(text)
     return tuple(map(_parse_step, steps[1:] if steps[0] == "$" else steps))
 
@@ -42,7 +42,7 @@ def _parse_step(step: str) -> str | None:
 
 
 def parse_string(text: str) -> str:
-    """Raises ClientError."""
+    """Decodes a quoted JSON string. Raises ClientError."""
     try:
         return msgspec.json.decode(text, type=str)
     except NOT_JSON:
@@ -50,7 +50,7 @@ def parse_string(text: str) -> str:
 
 
 def parse_columns(text: str) -> dict[str, Path]:
-    """Returns the paths of a comma-separated list by their text. Raises ClientError."""
+    """Parses a comma-separated list of JSON paths, and returns them keyed by their text. Raises ClientError."""
     columns, at, text = {}, 0, text.strip()
     while at < len(text):
         found = _COLUMN.match(text, at)

@@ -1,4 +1,4 @@
-"""Moves the cursor of Live to the current ends of a topic's partitions.
+"""Advances the cursor of the live view to the current ends of a topic's partitions.
 
 If more than 500 records arrive at once, Live shows the newest and counts the others. With a search it skips nothing.
 """
@@ -14,7 +14,7 @@ from gateway.console.records.cursor import Span
 from protocol.ids import TopicPartition
 
 NOT_STARTED: Final = Span(10**18 - 1, 10**18 - 1)
-"""A partition that has had no leader since Live began. It starts at its end."""
+"""The span of a partition that has had no leader since the live view began. Reading will start at its end."""
 
 
 def follow_ends(
@@ -36,7 +36,7 @@ def follow_ends(
 
 
 def keep_newest(spans: Mapping[int, Span], count: int) -> dict[int, Span]:
-    """Shortens the ranges to `count` offsets in all. Quiet partitions keep theirs, and busy ones share the rest."""
+    """Shortens ranges to their newest `count` offsets in total. Short ranges stay whole; long ones share the rest."""
     kept = {}
     by_length = sorted(spans.items(), key=lambda item: item[1].limit - item[1].at)
     for place, (number, (at, limit)) in enumerate(by_length):

@@ -20,12 +20,12 @@ _PIECE: Final = re.compile(
     r"(?P<place>[$^]|\\[bBAz])|\\Q.*?(?:\\E|\Z)|\\[pP]\{[^}]*\}|\\.|\[\^?+\]?+(?:\[:\^?[a-z]+:\]|\\.|[^\]])*+\]",
     re.DOTALL,
 )
-"""Matches a pattern's anchors, and the constructs in which the same characters mean something else."""
+"""Matches the anchors in a regex, and also escapes and character classes, in which `^` and `$` are no anchors."""
 
 
 class Matcher(Protocol):
     def may_be_in(self, payload: bytes) -> bool:
-        """Returns False only if no part of these bytes can match."""
+        """Whether a batch's encoded records may contain a match. False means that they certainly do not."""
 
     def matches(self, data: bytes) -> bool: ...
 
@@ -62,7 +62,7 @@ class UnescapingMatcher:
     """Applies a matcher to the stored bytes, and then to the bytes with JSON's escapes resolved."""
 
     def __init__(self, matcher: Matcher, escapes: re.Pattern[bytes]) -> None:
-        """`escapes` finds the escapes that can hide a match. Data without them is not decoded."""
+        """Wraps `matcher`. `escapes` finds the JSON escapes that could hide a match; other data is not unescaped."""
         self._matcher = matcher
         self._find_escape = escapes.search
 
@@ -75,7 +75,7 @@ class UnescapingMatcher:
         return matches(data) or (self._find_escape(data) is not None and any(map(matches, unescaped_forms([data]))))
 
     def may_be_among(self, values: Sequence[bytes]) -> bool:
-        """Returns False only if no value matches. Decoding them together is several times faster."""
+        """Whether any of the values may match. Unescaping them together is several times faster than one by one."""
         return any(map(self._matcher.may_be_in, chain([b"\0".join(values)], unescaped_forms(values))))
 
 
@@ -88,7 +88,7 @@ def text_matcher(text: str) -> Matcher:
 
 
 def _literal_matcher(text: str) -> Matcher:
-    """`bytes.lower` handles only ASCII, so RE2 finds texts with other letters."""
+    """Returns a case-insensitive matcher for a text. Non-ASCII letters need RE2, as `bytes.lower` ignores them."""
     others = "".join(each for each in text if not each.isascii())
     if others.lower() == others.upper() or _re2() is None:
         return Text(text)

@@ -28,10 +28,10 @@ from protocol.records.batch import RecordBatch
 from protocol.records.record import Record
 
 TURN_S: Final = 0.7
-"""How long a page keeps reading while it has too few records. It then reports its progress, and is requested again."""
+"""How long one request keeps reading to fill a page. It then reports its progress, and is requested again."""
 STEP_MAX: Final = 200_000
 FIRST_OFFSETS: Final = 4000
-"""The partitions share this many offsets in the first step."""
+"""The number of offsets that the first step reads, divided among the partitions."""
 QUICK_S: Final = 0.2
 PARTITIONS_NAMED: Final = 20
 
@@ -130,7 +130,10 @@ def _read_live(
     *,
     is_recreated: bool,
 ) -> Page:
-    """A partition without a leader keeps its position. Only a list without a search skips records to keep up."""
+    """Returns the next page of the live view.
+
+    A partition without a leader keeps its position. Records are skipped to keep up only if there is no search.
+    """
     notes = ["The topic was deleted and created again. Its last records may be missing."] if is_recreated else []
     before = {} if is_recreated else cursor.spans
     spans, truncated = follow_ends(client, topic.name, before, topic.readable)

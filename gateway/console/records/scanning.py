@@ -20,12 +20,12 @@ MakeRow = Callable[[int, Record, RecordBatch], Row]
 class Part(NamedTuple):
     start: int
     end: int
-    """Exclusive."""
+    """The offset after the last one in the range."""
 
 
 class ScanResult(NamedTuple):
     rows: list[Row]
-    """In the order of reading."""
+    """The matching records, in the order in which they were read."""
     next_offset: int
     """The position after the scanned offsets. Backwards, it is the lowest of them."""
     timestamp: int | None = None
@@ -71,7 +71,7 @@ class _Scan:
         self._log_start = self._truncated = 0
 
     def process(self, found: RangePart) -> bool:
-        """Returns whether it has enough rows."""
+        """Scans a fetched part of the range. Returns whether enough rows have been found."""
         if found.missing is Missing.DELETED:
             self._log_start = found.log_start
         elif found.missing is Missing.BEYOND_END:
@@ -88,7 +88,7 @@ class _Scan:
         return ScanResult(rows, reached, self._timestamp, self._log_start, self._truncated)
 
     def _add_batch(self, batch: RecordBatch, start: int) -> bool:
-        """Returns whether the scan is finished."""
+        """Adds a batch's matching records to the rows. Returns whether enough have been found."""
         end = self._part.end
         if self._timestamp is None if self._is_backwards else batch.next_offset <= end:
             self._timestamp = batch.max_timestamp

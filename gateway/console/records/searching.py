@@ -23,16 +23,16 @@ TEXT_MAX: Final = 1000
 PARTS: Final = ("value", "key", "headers")
 _MATCHERS: Final[dict[str, Callable[[str], Matcher]]] = {"regex": expression_matcher, "field": parse_conditions}
 _HEADER_SUFFIX: Final = HEADERS["key"].removeprefix("__key").encode()
-"""Both headers that name a schema end in this."""
+"""The common suffix of the two header names that carry a key's or a value's schema id."""
 _COLUMNS: Final = {"key": itemgetter(2), "value": itemgetter(3), "headers": itemgetter(4)}
 
 
 class Search(NamedTuple):
     matcher: Matcher | None = None
-    """None matches all records."""
+    """The matcher that records must satisfy. None matches all records."""
     parts: tuple[str, ...] = PARTS
     formatter: RecordFormatter | None = None
-    """None leaves records as they are stored."""
+    """The formatter that decodes records before they are searched. None leaves them as stored."""
     times: range | None = None
     """The timestamps of the wanted records."""
 
@@ -78,7 +78,10 @@ class Search(NamedTuple):
 
 
 def _may_have_schemas(payload: bytes, records: Sequence[RawRecord]) -> bool:
-    """The magic byte is the smallest, so the smallest key or value has it if any has."""
+    """Whether any record may name a schema, by a header or by the magic byte.
+
+    That byte is zero, so only the smallest key and value need checking.
+    """
     smallest = (min(filter(None, map(_COLUMNS[part], records)), default=b"") for part in ("value", "key"))
     return any(each.startswith(MAGIC) for each in smallest) or _HEADER_SUFFIX in payload
 

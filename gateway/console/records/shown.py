@@ -16,9 +16,9 @@ from gateway.console.records.json_paths import Path, text_at
 from protocol.records.record import Record
 
 CUT: Final = 400
-"""The bytes of a key or a value that a row shows. Opening the row shows the rest."""
+"""How many bytes of a key or value a row shows. Opening the row shows the rest."""
 WHOLE_MAX: Final = 1 << 20
-"""Longer data is truncated, with a link to download it."""
+"""The most bytes of a key or value that a record's page shows. Longer data gets a download link."""
 
 
 class Row(NamedTuple):
@@ -34,14 +34,14 @@ class Row(NamedTuple):
     """The value's JSON fields that the user chose as columns; None where a field is missing."""
     is_transactional: bool = False
     size: int = 0
-    """The stored bytes of its key, value and headers, before compression."""
+    """The size of the record's key, value and headers in bytes, before compression."""
 
 
 class Preview(NamedTuple):
-    """A key or a value, or its beginning."""
+    """A key or value prepared for display, possibly truncated."""
 
     kind: str
-    """null, nothing (empty), text, json or binary."""
+    """The kind of data: null, nothing (empty), text, json or binary."""
     text: str
     size: int
     is_cut: bool = False
@@ -50,12 +50,12 @@ class Preview(NamedTuple):
     format: str = ""
     """The format that the user chose."""
     problem: str = ""
-    """Why the data is not in that format."""
+    """Why the data could not be decoded in the chosen format."""
     integer: int | None = None
     """The number, if binary data looks like one from Kafka's IntegerSerializer or LongSerializer."""
     label: str = ""
     path: str = ""
-    """For an envelope: its operation or type, and the field that `text` is from."""
+    """For an envelope, the path of the field that `text` is taken from. `label` has its operation or type."""
 
 
 def row_of(partition: int, record: Record, columns: Sequence[Path] = (), *, is_transactional: bool = False) -> Row:
@@ -80,7 +80,10 @@ def row_of(partition: int, record: Record, columns: Sequence[Path] = (), *, is_t
 
 
 def _show_content(data: bytes | None) -> Preview:
-    """The beginnings of envelopes all look alike. A format that the user has chosen shows them nevertheless."""
+    """Previews a value by the content of its envelope, since envelopes all begin alike.
+
+    A chosen format overrides it.
+    """
     whole = shown(data, CUT)
     if not data or whole.kind != "text" or whole.format:
         return whole
@@ -122,7 +125,7 @@ def shown(
 
 
 def _integer(data: bytes) -> int | None:
-    """Numbers differ in their last bytes, which a narrow column would cut off."""
+    """Reads 4 or 8 bytes as an integer if they look like one. In hex, a narrow column would hide the last bytes."""
     return int.from_bytes(data, signed=True) if len(data) in (4, 8) and data[0] in (0, 0xFF) else None
 
 

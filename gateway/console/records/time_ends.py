@@ -1,4 +1,4 @@
-"""Finds the offsets up to which a list with an end time reads.
+"""Finds the offsets at which a list of records with an end time can stop reading.
 
 A broker names the first offset with a later time. But producers choose their timestamps, and a transaction marker has
 the time of its commit. So the end moves on, in growing steps, until a sample has only later records.
@@ -15,14 +15,14 @@ from gateway.console.records.fetching import range_reader
 from protocol.ids import TopicPartition
 
 LOOKAHEAD_OFFSETS: Final = 5000
-"""The partitions share this many in the first step."""
+"""How many offsets the first step looks past the end time, divided among the partitions."""
 LOOKAHEAD_FETCHES: Final = 4
-"""With large records, the first step of a partition is only as long as this many fetches."""
+"""The most fetches that the first step covers in one partition, which limits it for large records."""
 SAMPLE_OFFSETS: Final = 100
 
 
 def find_ends(client: Client, partitions: Collection[TopicPartition], until_ms: int) -> Offsets:
-    """Raises ClientError."""
+    """Returns for each partition an offset after which records seem to be later than `until_ms`. Raises ClientError."""
     ends, log_ends = offsets_since(client, partitions, until_ms)[0], offsets_at(client, partitions, LATEST)
     most = max(LOOKAHEAD_OFFSETS // max(len(partitions), 1), SAMPLE_OFFSETS)
     with range_reader(client) as reader:

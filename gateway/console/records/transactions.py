@@ -17,7 +17,7 @@ from protocol.records.fetched import Fetched, batches_of, next_offset
 FETCH_BYTES: Final = 256 << 10
 ABORTED: Final = "aborted"
 PENDING: Final = "pending"
-"""At or after the last stable offset, where brokers do not report a transaction's outcome yet."""
+"""The mark of a record at or after the last stable offset, whose transaction's outcome is not yet reported."""
 
 
 def marks_of(client: Client, topic: str, positions: Iterable[tuple[int, int]]) -> dict[tuple[int, int], str]:
@@ -36,7 +36,7 @@ def marks_of(client: Client, topic: str, positions: Iterable[tuple[int, int]]) -
 
 
 def _take_marks(fetched: Fetched, offsets: deque[int]) -> dict[int, str]:
-    """Removes the offsets that the fetch covers, and returns their marks."""
+    """Removes from `offsets` those that a fetch covers, and returns ABORTED or PENDING for the affected ones."""
     if fetched.error_code:
         offsets.popleft()  # Retention has just deleted it.
         return {}

@@ -1,1 +1,1 @@
-"""The views: functions that gather the template values of each page from the cluster."""
+"""The views: functions that gather the template values of each page from the cluster. Start with `table.py`."""

@@ -14,7 +14,7 @@ from gateway.console.charts.table import Metric
 from gateway.console.request_context import RequestContext
 
 VERSION_HEADER: Final = "x-charts-version"
-"""A page that refreshes itself names the charts that it has, because they are large, and change once a minute."""
+"""The header in which a refreshing page names the charts it has, so that large unchanged ones are not resent."""
 
 
 class ChartPanel(NamedTuple):
@@ -30,7 +30,7 @@ class ChartPanel(NamedTuple):
     """Whether the charts begin later than the range, because there is no earlier data."""
 
     def find_peak(self, group: GroupLag) -> int:
-        """A zoomed range does not include the present."""
+        """Returns a group's highest lag in the shown range, including its current lag unless the range is zoomed."""
         peak = int(self.peak_lags.get(group.group, Value(0)).number)
         return peak if self.range == ZOOMED else max(group.lag, peak)
 
@@ -42,7 +42,10 @@ def chart_panel(
     *,
     name: str | None = None,
 ) -> ChartPanel:
-    """`live` reads the metrics that the console's own polls have. `name` selects a topic or a group."""
+    """Returns a page's charts for the time range in its URL.
+
+    `live` has a reader for each metric that the console's own polls provide. `name` selects one topic or group.
+    """
     cluster, reader, live = context.cluster, context.user_context.series, live or {}
     summary = reader.read_summary(cluster)
     ranges = [] if summary.extent is None else [LIVE, *RANGES] if live else list(RANGES)

@@ -28,13 +28,13 @@ from protocol.records.record import Record
 
 LETTERS_MAX: Final = 200
 LETTERS_READ: Final = 1000
-"""So many of the last records are read in each partition of a dead letter topic."""
+"""How many of the last records are read in each partition of a dead letter topic."""
 _SETTINGS: Final = ("share.", "barnabas.share.", "errors.deadletterqueue.")
 
 
 class DeadCount(NamedTuple):
     letters: int | None
-    """The letters that were not replayed; None if they cannot be counted."""
+    """The number of dead letters that were not replayed; None if they cannot be counted."""
     is_whole: bool = True
     note: str = "not replayed"
 
@@ -43,7 +43,7 @@ class LetterRow(NamedTuple):
     letter: DeadLetter
     is_replayed: bool
     record: Row | None
-    """The letter's copy, or else the original; None if there is neither."""
+    """The failed record: the dead letter's copy, or else the original. None if neither exists."""
 
 
 def queue(context: RequestContext) -> Mapping[str, Any]:
@@ -89,7 +89,10 @@ def _count_dead(context: RequestContext, group: str) -> DeadCount:
 
 
 def _read_jobs(context: RequestContext, jobs: list[Job]) -> tuple[list[tuple[Job, Row | None]], str]:
-    """Leaves out offsets without a record, such as transaction markers. A user may be unable to read the records."""
+    """Reads the record of each job, and returns the (job, row) pairs with any error text.
+
+    Offsets without a record, such as transaction markers, are left out. The row is None if reading failed.
+    """
     rows: dict[tuple[TopicPartition, int], Row] = {}
     unread, problem = set(), ""
     for partition in {each.partition for each in jobs}:

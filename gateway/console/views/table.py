@@ -15,7 +15,7 @@ class View(NamedTuple):
     get_context: Callable[[RequestContext], Mapping[str, Any]]
     """Returns the values of the template. Raises ClientError."""
     accepts_post: bool = False
-    """For parameters that are too long for a URL. The page still changes nothing."""
+    """Whether the page also accepts POST, for parameters too long for a URL. It still changes nothing."""
 
 
 VIEWS: Final = (

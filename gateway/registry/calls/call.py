@@ -26,14 +26,17 @@ TAKES_NEW_FIELDS: Final = "confluent-accept-unknown-properties"
 
 
 def take_context(request: Request) -> None:
-    """Takes `/contexts/{context}` from the front of the path, where any call may have it."""
+    """Removes a leading `/contexts/{context}` from the request's path, and stores the context as a path parameter."""
     path = request.path
     if len(path) > 2 and path[0] == "contexts":
         request.names[CONTEXT], request.path = context_named(path[1]), path[2:]
 
 
 def takes_new_fields(request: Request) -> bool:
-    """Confluent's newer clients say so, and franz-go expects them. Old clients fail at an unknown field."""
+    """Whether the client accepts newer response fields, on which old clients fail.
+
+    Confluent's newer clients say so in a header, and franz-go expects them.
+    """
     return request.header(TAKES_NEW_FIELDS).lower() == "true" or request.header("user-agent").startswith("franz-go")
 
 
@@ -45,11 +48,11 @@ class Call:
         self.body = body
         self.state = state
         self.context = request.names.get(CONTEXT, DEFAULT_CONTEXT)
-        """The context of `/contexts/{context}` before the path."""
+        """The schema context from the path's `/contexts/{context}` prefix, or else the default context."""
 
     @property
     def scope(self) -> str:
-        """The subject or the context of a setting. An alias does not redirect it."""
+        """The subject or context that the path names, without resolving aliases."""
         named = self.request.names.get("subject")
         return joined(self.context) if named is None else within(self.context, named)
 
@@ -108,7 +111,9 @@ class Call:
         return text if self.request.flag("asStored") else with_zero_first(text)
 
     def content_of(self, version: Version) -> dict[str, Any]:
-        """Returns the fields that belong to an id."""
+        """Returns the response fields that describe a schema's content, which are the same for all versions with its
+        id.
+        """
         fields: dict[str, Any] = {}
         if self.takes_new_fields:
             fields = {"guid": version.guid(), "schemaType": version.language}

@@ -1,4 +1,4 @@
-"""The media types that the registry takes and gives."""
+"""The media types that the registry accepts and returns."""
 
 from __future__ import annotations
 
@@ -10,7 +10,10 @@ from gateway.http.media import media_type, not_acceptable, parse_accept
 
 GIVEN: Final = ("application/vnd.schemaregistry.v1+json", "application/vnd.schemaregistry+json", "application/json")
 _UNNAMED: Final = ("", "application/x-www-form-urlencoded", "text/plain")
-"""Confluent's registry refuses the last two, but `curl -d` and `fetch` send them unless their user names a type."""
+"""The content types that are accepted as JSON although they do not say so.
+
+Confluent's registry rejects the last two, but `curl -d` and `fetch` send them by default.
+"""
 _TAKEN: Final = frozenset((*GIVEN, "application/octet-stream", *_UNNAMED))
 
 
@@ -19,7 +22,7 @@ def content_type(request: Request) -> str:
 
 
 def check_media(request: Request) -> None:
-    """Raises ApiError."""
+    """Raises ApiError if a request's Content-Type or Accept header is not supported."""
     if request.method in ("POST", "PUT") and media_type(request.header("content-type")) not in _TAKEN:
         raise ApiError(415, "HTTP 415 Unsupported Media Type")
     if _given(request.header("accept")) is None:

@@ -16,7 +16,7 @@ from schemas import SCHEMA_TYPES
 LISTED: Final = 1000
 """The default limit of `GET /schemas`."""
 _OWN_FIELDS: Final = ("tenant", "createTs")
-"""Association records have these fields, but responses do not."""
+"""The fields of association records that are left out of responses."""
 
 
 def _find_version(call: Call) -> Version:
@@ -107,9 +107,11 @@ def delete_context(call: Call) -> Outcome[Response]:
 
 
 def associations(call: Call) -> list[dict[str, Any]]:
-    """Serializers ask this first, and use the subject `{topic}-value` if there is none.
+    """Lists the associations between subjects and resources such as topics.
 
-    Only Confluent's registry creates associations, since its version 7 stops at their records."""
+    Serializers ask this first, and use the subject `{topic}-value` if there is none. This registry never creates
+    associations, because version 7 of Confluent's registry stops at their records.
+    """
     request = call.request
     wanted = {name: [value] for name, value in request.names.items() if name.startswith("resource") and value != "-"}
     wanted |= {

@@ -71,7 +71,10 @@ def register(call: Call) -> Outcome[dict[str, Any]]:
 
 
 def _receipt(call: Call, schema_request: drafts.RegisterSchemaRequest, stored: Version) -> dict[str, Any]:
-    """A client must learn of rules that it did not send, because it has to run them."""
+    """Builds the response to a registration: the id, or the full version if the client accepts or needs that.
+
+    A client must learn of rules that it did not send, because it has to run them.
+    """
     if call.takes_new_fields or (stored.metadata, stored.rule_set) != (
         schema_request.metadata,
         schema_request.rule_set,

@@ -12,13 +12,13 @@ from gateway.registry.calls.call import Call
 
 class ExecutionMode(Enum):
     LASTING = auto()
-    """The response never changes, so only a miss makes a follower catch up."""
+    """A call whose response never changes, so a follower catches up only if the schema is not found."""
     QUICK = auto()
-    """Runs on the event loop."""
+    """A fast lookup, which runs on the event loop."""
     PARSING = auto()
-    """Runs on a thread, because it parses schemas."""
+    """A call that parses schemas, and so runs on a thread."""
     CHANGING = auto()
-    """Runs on the leader. The function returns an Outcome."""
+    """A call that changes the registry, and so runs on the leader. Its function returns an Outcome."""
 
 
 class Route(NamedTuple):
@@ -27,7 +27,7 @@ class Route(NamedTuple):
     mode: ExecutionMode
     answer: Callable[[Call], Any]
     shortcut: Callable[[Call], Any] | None = None
-    """Any registry tries this before a change. It returns the response, or None if the change is needed."""
+    """A check that any registry runs before a change. It returns the response if no change is needed, else None."""
 
 
 _VERSION: Final = "/subjects/{subject}/versions/{version}"

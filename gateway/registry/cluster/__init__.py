@@ -1,1 +1,1 @@
-"""The registry's I/O: its topic, leader election, forwarding and authorization."""
+"""The registry's I/O: its topic, leader election, forwarding and authorization. Start with `topic.py`."""

@@ -36,7 +36,7 @@ _WITH_OPERATIONS: Final = 8
 
 
 class Authorizer:
-    """For use on one event loop."""
+    """Checks users' permissions on the schemas topic, with a short cache. Use it on one event loop only."""
 
     def __init__(self, topic: str) -> None:
         self._topic = topic
@@ -45,7 +45,10 @@ class Authorizer:
         """Each login's expiry time and authorized operations."""
 
     async def check(self, user: AuthenticatedUser, changes: bool) -> None:
-        """Raises ApiError without the permission, and ClientError if the cluster is unavailable."""
+        """Checks that a user may read schemas or, with `changes`, change them.
+
+        Raises ApiError if not, and ClientError if the cluster is unavailable.
+        """
         enough = 1 << Operation.WRITE | (0 if changes else 1 << Operation.READ)
         until_s, operations = self._known.get(user.clients, (0.0, 0))
         if time.monotonic() >= until_s or not operations & enough:

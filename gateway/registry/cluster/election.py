@@ -45,7 +45,7 @@ class Election:
     def __init__(
         self, own: Identity, options: Options, connect: Callable[[float], Client], on_leading: Callable[[], object]
     ) -> None:
-        """`connect` creates a client with the given request timeout in seconds."""
+        """Prepares this registry's part in the election. `connect` creates a client with a given timeout in seconds."""
         self.own = own
         self.problem = "the election has not ended"
         """Why there is no leader, while there is none."""

@@ -41,7 +41,7 @@ class Assignment(msgspec.Struct):
 
 
 def identity_at(url: str, is_eligible: bool) -> Identity:
-    """Raises ClientError."""
+    """Builds a registry's election identity from its URL. Raises ClientError if the URL is invalid."""
     try:
         parts = urlsplit(url)
         if parts.hostname and parts.scheme in _PORTS:
@@ -59,7 +59,7 @@ def identity_in(metadata: bytes) -> Identity | None:
 
 
 def assign_leader(members: Mapping[str, bytes]) -> dict[str, bytes]:
-    """Returns the assignment of each member, for the metadata of each."""
+    """Chooses the leader from the members' metadata, and returns the same encoded assignment for each member."""
     known = {member: identity for member, data in members.items() if (identity := identity_in(data)) is not None}
     eligible = [member for member, identity in known.items() if identity.master_eligibility]
     leader = min(eligible, key=lambda member: known[member].url, default=None)
@@ -73,7 +73,7 @@ def assign_leader(members: Mapping[str, bytes]) -> dict[str, bytes]:
 
 
 def leader_in(data: bytes) -> Identity:
-    """Raises ClientError if the assignment names no leader."""
+    """Returns the leader that an encoded assignment names. Raises ClientError if it names none."""
     try:
         assignment = msgspec.json.decode(data, type=Assignment)
     except (msgspec.DecodeError, UnicodeError, RecursionError) as error:

@@ -19,13 +19,13 @@ from gateway.registry.cluster.election_protocol import Identity
 from gateway.registry.state import errors
 
 FORWARDED: Final = "x-forward"
-"""A registry does not forward a request with this header again."""
+"""The header that marks a forwarded request, so that no registry forwards it again."""
 
 
 class ForwardedRequest(NamedTuple):
     method: str
     address: str
-    """The path and the query, as they came."""
+    """The original request's path and query."""
     body: Any
     authorization: str | None
     headers: Mapping[str, str]
@@ -33,14 +33,17 @@ class ForwardedRequest(NamedTuple):
 
 class Forwarder:
     def __init__(self, own: Identity, properties: Mapping[str, str]) -> None:
-        """With https it trusts `ssl.truststore.*` and presents `ssl.keystore.*`, as the listener does."""
+        """Prepares forwarding.
+
+        With https it trusts `ssl.truststore.*` and presents `ssl.keystore.*`, like the listener.
+        """
         self._own = own
         stores = {f"{PREFIX}{key}": value for key, value in properties.items() if key.startswith("ssl.")}
         system = {key: properties[key] for key in SYSTEM_STORE_KEYS if key in properties}
         self._tls = cache(access_of(stores | system).tls)
 
     def forward(self, leader: Identity, forwarded: ForwardedRequest, timeout_s: float) -> Any:
-        """Returns the leader's response. Raises ApiError."""
+        """Sends a request to the leader, and returns its response. Raises ApiError."""
         if forwarded.authorization and (self._own.scheme, leader.scheme) == ("https", "http"):
             raise ApiError(errors.STORE_FAILED, f"The leader {leader.url} has no TLS, so it does not get your login")
         # The caller retries, because the leader may change meanwhile.

@@ -17,11 +17,11 @@ from gateway.registry.cluster.topic import SchemasTopic
 
 WAIT_S: Final = 2.0
 REST_S: Final = 2.0
-"""After a failure, requests skip the wait for this long."""
+"""How long after a failed catch-up requests are answered without waiting for another."""
 
 
 class Freshness:
-    """For use on one event loop."""
+    """Lets a follower catch up with the topic before it responds. Use it on one event loop only."""
 
     def __init__(self, topic: SchemasTopic, store: Store) -> None:
         self._topic = topic

@@ -31,7 +31,7 @@ logger = logging.getLogger(__name__)
 
 
 class ReadPosition(NamedTuple):
-    """How far the state has read."""
+    """How far the registry has read its topic."""
 
     offset: int = 0
     sequence: int = 0
@@ -40,14 +40,14 @@ class ReadPosition(NamedTuple):
 
 class Store:
     def __init__(self, topic: SchemasTopic, new_state: Callable[[], State], on_rejection: Callable[[], object]) -> None:
-        """The reader calls `on_rejection` when the state has repairs for the topic."""
+        """Creates an empty store. The reader calls `on_rejection` when it rejects a record, which needs a repair."""
         self.state = new_state()
         self.read_lock = threading.Lock()
         self.position = ReadPosition()
         self.is_loaded = False
         """Whether the state has all records that the topic had at the start."""
         self.problem: ClientError | None = None
-        """The reader's last attempt has failed with this error."""
+        """The error of the reader's last attempt; None if it succeeded."""
         self.cluster_id: str | None = None
         self._topic = topic
         self._new_state = new_state
@@ -77,7 +77,7 @@ class Store:
 
     @contextmanager
     def watching(self) -> Iterator[list[Record]]:
-        """Collects the records that the reader applies meanwhile. Only the writer watches."""
+        """Collects the records that the reader applies during the `with` block. Only the writer may use this."""
         self._seen = []
         try:
             yield self._seen

@@ -35,7 +35,7 @@ T = TypeVar("T")
 POLL_MS: Final = 2000
 PIECE_BYTES: Final = 1 << 20
 _FETCH_BY_ID: Final = 13
-"""From this version on, a fetch fails if the topic was deleted and created again."""
+"""The first Fetch version that uses topic ids, and so fails if the topic was recreated."""
 _PRODUCE_BY_NAME: Final = 12
 _FLUSH: Final = "flush.messages"
 _POLICY: Final = "cleanup.policy"
@@ -50,11 +50,11 @@ logger = logging.getLogger(__name__)
 
 
 class UnsuitableTopicError(ClientError):
-    """The topic would lose schemas or their order."""
+    """The schemas topic has settings with which it would lose schemas or their order."""
 
 
 class SchemasTopic:
-    """Not thread-safe. Its methods raise ClientError."""
+    """Reads and writes the registry's topic. It is not thread-safe, and its methods raise ClientError."""
 
     def __init__(self, client: Client, options: Options) -> None:
         self._client = client
@@ -95,7 +95,7 @@ class SchemasTopic:
         return self._client.view().cluster_id, topic_id
 
     def offset(self, place: int = LATEST) -> int:
-        """Returns the offset after the last committed record, or at another special timestamp. Makes one attempt."""
+        """Returns the topic's end offset, or the offset for another ListOffsets timestamp. It does not retry."""
 
         def attempt(leader: int, _: Uuid) -> int:
             found = offsets_from(self._client, leader, {self._partition: place})
@@ -110,7 +110,7 @@ class SchemasTopic:
         return self._retry(self.offset)
 
     def fetch(self, offset: int) -> Fetched:
-        """Returns the batches from an offset on, and waits a while for the first. It is one attempt."""
+        """Fetches batches from an offset on, waiting a while if there are none. It does not retry."""
 
         def attempt(leader: int, topic_id: Uuid) -> Fetched:
             part = FetchRequest.FetchPartition(partition=0, fetch_offset=offset, partition_max_bytes=PIECE_BYTES)
@@ -126,9 +126,10 @@ class SchemasTopic:
         return self._at_leader(attempt)
 
     def append(self, changes: Sequence[TopicRecord], sequence: int) -> int | None:
-        """Returns the offset of the batch with this sequence, which may be that of another registry.
+        """Appends records with a sequence number, and returns the batch's offset; None if the sequence is rejected.
 
-        Returns None if the broker has refused the sequence. The sequence also makes a repetition harmless."""
+        If another registry has already used this sequence, the offset is that of its batch. Retrying is harmless.
+        """
         now_ms = time.time_ns() // 1_000_000
         records = [Record(place, now_ms, key, value) for place, (key, value) in enumerate(changes)]
         batch = build_batch(records, producer_id=SCHEMAS_PRODUCER_ID, producer_epoch=0, base_sequence=sequence)
@@ -211,7 +212,7 @@ class SchemasTopic:
             self._require_syncs(resource)
 
     def _require_syncs(self, resource: Resource) -> None:
-        """A node recognizes the topic only by its usual name."""
+        """Sets flush.messages=1 on the topic, or logs a warning. Nodes sync it by default only under its usual name."""
         try:
             alter_configs(self._client, resource, {_FLUSH: "1"})
         except RefusedError as error:

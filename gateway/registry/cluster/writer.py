@@ -25,7 +25,7 @@ from protocol.records.record import Record, increment_sequence
 T = TypeVar("T")
 
 BATCH_BYTES: Final = 256 << 10
-"""A larger change has several batches, so that it fits the topic's `max.message.bytes`."""
+"""The largest batch to write. Larger changes are split, so that they fit the topic's `max.message.bytes`."""
 PAUSE_S: Final = 0.01
 _NOOP: Final = encode_key(Key(keytype=NOOP))
 
@@ -41,7 +41,7 @@ class Writer:
         self._is_leader = is_leader
 
     def write(self, decide: Callable[[State], Outcome[T]], until_s: float) -> T:
-        """Returns the response once its records are committed and in the state.
+        """Runs `decide` on the current state, writes its records, and returns its response once they are read back.
 
         Raises NotLeaderError, ClientError, and the errors of `decide`. After a ClientError the change may have been
         made.
@@ -62,7 +62,7 @@ class Writer:
     def _append(
         self, changes: Sequence[TopicRecord], position: ReadPosition, seen: list[Record], until_s: float
     ) -> bool:
-        """Returns whether the changes, which were decided at `position`, took effect."""
+        """Writes changes that were decided at `position`, and returns whether they took effect."""
         for batch in _batches(changes):
             offset = self._topic.append(batch, position.sequence)
             if offset is None:
@@ -85,7 +85,7 @@ class Writer:
         seen: list[Record],
         until_s: float,
     ) -> bool:
-        """Returns whether a batch stands although the records `between` preceded it. Otherwise it is undone."""
+        """Returns whether a batch is still valid although other records came before it. If not, restores those."""
         covered = [
             TopicRecord(key, between[key]) for key, value in batch if between.get(key, value) != value and key != _NOOP
         ]

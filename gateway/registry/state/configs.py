@@ -21,7 +21,7 @@ IMPORT: Final = "IMPORT"
 FORWARD: Final = "FORWARD"
 MODES: Final = (READWRITE, "READONLY", READONLY_OVERRIDE, IMPORT, FORWARD)
 _ALWAYS_SET: Final = ("", ABOVE_CONTEXTS)
-"""These scopes have the registry's defaults until they get settings."""
+"""The scopes that always have settings: the registry's defaults, until others are set."""
 
 
 def level_named(text: str) -> str:
@@ -46,7 +46,10 @@ def own_mode(state: State, scope: str) -> str | None:
 
 
 def set_config(state: State, scope: str, fields: Mapping[str, Any]) -> Outcome[Config]:
-    """`fields` have the names of the topic. A field that is null takes a setting away, and a missing one keeps it."""
+    """Updates the settings of a scope. A null field removes a setting, and a missing field keeps it.
+
+    `fields` use the names of the topic's records.
+    """
     check_scope(scope)
     try:
         config = msgspec.convert(
@@ -83,7 +86,7 @@ def set_mode(state: State, scope: str, text: str, is_forced: bool) -> Outcome[st
 
 
 def _clear_records(state: State, scope: str) -> list[TopicRecord]:
-    """Returns the records that make room for an import. Tombstones do it, since Karapace ignores CLEAR_SUBJECT."""
+    """Returns tombstones for a scope's soft-deleted versions before an import. Karapace would ignore CLEAR_SUBJECT."""
     versions = state.versions_in(scope)
     if not all(each.deleted for each in versions):
         raise ApiError(
@@ -94,7 +97,7 @@ def _clear_records(state: State, scope: str) -> list[TopicRecord]:
 
 
 def delete_mode(state: State, scope: str, is_recursive: bool) -> Outcome[str | None]:
-    """With `is_recursive`, the subjects of a context lose their modes too."""
+    """Deletes the mode of a scope. With `is_recursive`, the subjects of a context lose their modes too."""
     mode = own_mode(state, scope)
     if mode is None and not is_recursive:
         raise errors.no_subject(scope)

@@ -16,7 +16,7 @@ from gateway.http.api import ApiError
 from gateway.registry.state.errors import INVALID_RULE_SET
 
 Scalar: TypeAlias = str | int | float | bool
-"""Confluent's registry takes each of these for a text."""
+"""The JSON values that Confluent's registry accepts in place of a string."""
 VERSION_PROPERTY: Final = "confluent:version"
 _RULE_NAME: Final = re.compile(r"[^\W\d][\w-]{0,63}")
 _MIGRATING: Final = ("UPGRADE", "DOWNGRADE", "UPDOWN")
@@ -24,7 +24,7 @@ _READING_OR_WRITING: Final = ("WRITE", "READ", "WRITEREAD")
 
 
 class Json(msgspec.Struct, rename="camel", omit_defaults=True):
-    """A JSON object of the API or the topic."""
+    """The base class for JSON objects of the API and the topic: camelCase names, and defaults omitted."""
 
 
 def _texts(values: Mapping[str, Scalar] | None) -> dict[str, Scalar] | None:
@@ -47,7 +47,7 @@ class Metadata(Json):
         self.sensitive = sorted(set(self.sensitive or ())) or None
 
     def below(self, other: Metadata) -> Metadata:
-        """Returns both together. `other` wins."""
+        """Returns this metadata merged with `other`, whose entries win."""
         return Metadata(
             (self.tags or {}) | (other.tags or {}),
             (self.properties or {}) | (other.properties or {}),
@@ -55,7 +55,7 @@ class Metadata(Json):
         )
 
     def hashed(self) -> Iterator[str]:
-        """Yields its part of a GUID."""
+        """Yields the strings of this metadata that go into a schema's GUID."""
         for path, tags in (self.tags or {}).items():
             yield from (path, *tags)
         yield from (*_flat(self.properties), *(self.sensitive or ()))
@@ -101,7 +101,7 @@ class RuleSet(Json):
         return [*(self.migration_rules or ()), *(self.domain_rules or ()), *(self.encoding_rules or ())]
 
     def below(self, other: RuleSet) -> RuleSet:
-        """Returns both together. A rule of `other` replaces the one with its name."""
+        """Returns this rule set merged with `other`, whose rules replace those with the same name."""
         return RuleSet(
             _merge_rules(self.migration_rules or [], other.migration_rules or []),
             _merge_rules(self.domain_rules or [], other.domain_rules or []),
@@ -124,7 +124,7 @@ C = TypeVar("C", Metadata, RuleSet)
 
 
 def merge_layers(*layers: C | None) -> C | None:
-    """Returns all layers together. A later one wins."""
+    """Merges metadata or rule sets, with later ones overriding earlier ones. None if all are None."""
     merged = None
     for layer in layers:
         if layer is not None:

@@ -1,4 +1,7 @@
-"""Deletions. A soft one hides a version and keeps its id readable. A permanent one follows it, and frees no id."""
+"""Deletes versions, subjects and contexts.
+
+A soft deletion hides a version, and keeps its id readable. A permanent one must follow a soft one, and frees no id.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +43,7 @@ def check_writable(state: State, scope: str) -> None:
 
 
 def check_unreferenced(state: State, versions: Sequence[Version], with_deleted: bool) -> None:
-    """Raises ApiError if a schema refers to one of these versions, and is not among them."""
+    """Raises ApiError if any other schema refers to one of these versions."""
     going = {(each.subject, each.version) for each in versions}
     for version in versions:
         for other in state.referrers(version, with_deleted):

@@ -52,7 +52,10 @@ class Draft:
     def __init__(
         self, state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool, is_new: bool
     ) -> None:
-        """A new schema gets the stricter checks, and cannot refer to deleted versions. Raises ApiError."""
+        """Parses a request's schema. Raises ApiError.
+
+        With `is_new`, it gets the stricter checks, and cannot refer to deleted versions.
+        """
         if request.is_empty:
             raise ApiError(INVALID_SCHEMA, "Empty schema")
         self._state = state
@@ -75,8 +78,10 @@ class Draft:
             self.version = replace(raw, schema=self._normalized, references=tuple(references) or None)
 
     def inheriting(self) -> Version:
-        """Returns the version with its whole contract. Without metadata or rules of its own it has those of the latest
-        version. The defaults of the settings lie below them, and the overrides above."""
+        """Returns the draft's version with inherited metadata and rules.
+
+        Without its own, it takes those of the latest version. The configured defaults and overrides are then applied.
+        """
         own, config = self.version, self.config
         before = self._state.latest(own.subject) or own
         metadata = before.metadata if own.metadata is None else own.metadata
@@ -88,7 +93,7 @@ class Draft:
         )
 
     def same(self, version: Version, with_deleted: bool = False) -> Iterator[Version]:
-        """Yields the stored versions of the subject that are the same as `version`. Equal ones come first."""
+        """Yields the subject's stored versions that are equivalent to `version`, exact matches first."""
         state = self._state
         for known in self.equals(version):
             versions = state.uses(context_of(known.subject), known.id).get(version.subject, ())
@@ -99,7 +104,7 @@ class Draft:
                 yield stored
 
     def equals(self, version: Version) -> list[Version]:
-        """Returns a version for each id of the context that has this very content."""
+        """Returns one stored version for each id in the context that has exactly this content."""
         context = context_of(version.subject)
         found = self._state.with_guid(version.guid())
         return [each for each in found if context_of(each.subject) == context and each.content == version.content]
@@ -113,7 +118,7 @@ class Draft:
         return prints.plain == plain or bool(prints.normalized and prints.normalized == self._normalized_digest)
 
     def _has_contract(self, stored: Version, version: Version) -> bool:
-        """The property `confluent:version` counts only if the request itself names it."""
+        """Whether a stored version has the same metadata and rules. `confluent:version` counts only if requested."""
         named = property_of(self.version.metadata, VERSION_PROPERTY)
         return (
             named in (None, "0", str(stored.version))
@@ -138,7 +143,7 @@ class Draft:
 
 
 def lenient_draft(state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool) -> Draft:
-    """Returns a draft for a search. The stricter parse comes first, since a registration may follow and can use it."""
+    """Parses a schema for a lookup: strictly if possible, so that a registration can reuse it, else leniently."""
     try:
         return Draft(state, subject, request, normalizes, is_new=True)
     except ApiError:

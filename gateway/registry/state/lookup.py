@@ -24,12 +24,12 @@ def namesakes(state: State, subject: str) -> Iterator[str]:
 
 
 def missing(state: State, subject: str, with_deleted: bool, otherwise: ApiError) -> ApiError:
-    """Returns the error for a failed lookup: the subject itself may be missing."""
+    """Returns the error for a failed lookup: "subject not found" if that is so, else `otherwise`."""
     return no_subject(subject) if state.latest(subject, with_deleted) is None else otherwise
 
 
 def numbered(state: State, subject: str, number: int, with_deleted: bool = False) -> Version | None:
-    """The latest version is never a deleted one."""
+    """Returns a subject's version by number, or None. LATEST never selects a deleted version."""
     found = state.latest(subject) if number == LATEST else state.version(subject, number)
     return found if found is not None and (with_deleted or not found.deleted) else None
 
@@ -42,7 +42,10 @@ def by_number(state: State, subject: str, number: int, with_deleted: bool) -> Ve
 
 
 def by_id(state: State, id: int, subject: str) -> Version:
-    """`subject` says in which context the id counts. It may be a whole context, or a subject without that id."""
+    """Returns a version with this schema id, preferably of `subject`. Raises ApiError if there is none.
+
+    `subject` determines the context in which the id is looked up. It may also be a whole context.
+    """
     for each in namesakes(state, subject):
         if versions := state.uses(context_of(each), id).get(each):
             return versions[-1]
@@ -59,7 +62,7 @@ def by_metadata(state: State, subject: str, wanted: Mapping[str, str], with_dele
 
 
 def subjects_with(state: State, prefix: str) -> list[str]:
-    """Returns subjects in order, soft-deleted ones too. A prefix that begins with `:*:` holds for every context."""
+    """Returns the sorted subjects with a prefix, including soft-deleted ones. A leading `:*:` searches all contexts."""
     if prefix.startswith(ALL_CONTEXTS):
         start = prefix.removeprefix(ALL_CONTEXTS)
         return sorted(each for each in state.subjects if split(each)[1].startswith(start))

@@ -32,7 +32,7 @@ T = TypeVar("T")
 KEPT_CHARACTERS_MAX: Final = MAX_SCHEMA_CHARACTERS // 2
 """The total text length of cached schemas and their references. A single larger schema is cached alone."""
 WEIGHT_MIN: Final = 1024
-"""A small schema takes more memory than its text shows."""
+"""The least size that a schema counts as in the cache, because small ones take more memory than their text."""
 COMPARISONS_MAX: Final = 10_000
 REFERRED_CHARACTERS_MAX: Final = 2 * MAX_SCHEMA_CHARACTERS
 
@@ -42,11 +42,11 @@ class Fingerprints(NamedTuple):
 
     plain: bytes = b""
     normalized: bytes = b""
-    """Set where key order must not matter: in Avro, and in text that may come from Karapace, which sorts keys."""
+    """The digest of the normalized text. Set for Avro, and for text that may come from Karapace, which sorts keys."""
     resolved: bytes = b""
-    """It is set for Avro with references, which Java's serializer sends written out."""
+    """The digest of an Avro schema with its references inlined, as Java's serializer sends it."""
     fields: bytes = b""
-    """Set while `normalized` is put off: an Avro schema with other field names cannot be the same."""
+    """The digest of an Avro schema's field names, which rules out most matches while `normalized` is not computed."""
 
 
 class _Kept(NamedTuple):
@@ -67,13 +67,13 @@ class Parser:
         self._find = find
         self._kept: Cache[object, _Kept] = Cache(KEPT_CHARACTERS_MAX)
         self._prints: dict[tuple[str, int], Fingerprints] = {}
-        """By context and id."""
+        """The cached fingerprints, by context and schema id."""
         self._comparisons: Cache[object, list[Incompatibility]] = Cache(COMPARISONS_MAX)
         self._thread = threading.local()
 
     @contextmanager
     def releasing(self, lock: threading.Condition) -> Iterator[None]:
-        """For a thread that holds `lock`, and can do without a state that stays the same."""
+        """Lets this thread release `lock` during each parse in the `with` block, so the state may change meanwhile."""
         self._thread.lock = lock
         try:
             yield
@@ -92,7 +92,10 @@ class Parser:
             lock.acquire()
 
     def schema(self, version: Version, is_new: bool = False) -> Schema:
-        """A new schema must not have the faults that older registries let through. Raises ApiError."""
+        """Returns a version's parsed schema, from the cache if possible. Raises ApiError.
+
+        With `is_new`, it also rejects the faults that older registries let through.
+        """
         key, cache = _key(version), self._kept  # `forget` may replace the cache meanwhile.
         kept = cache.get(key)
         if kept is not None and (kept.is_checked or not is_new):
@@ -111,7 +114,10 @@ class Parser:
         return schema
 
     def prints(self, version: Version, wanted_fields: bytes = b"") -> Fingerprints:
-        """A schema that cannot be parsed has none. `wanted_fields` is the `fields_digest` of the schema to be found."""
+        """Returns a stored schema's fingerprints, which are empty if it cannot be parsed.
+
+        `wanted_fields` is the `fields_digest` of the schema being looked up.
+        """
         key, cache = (context_of(version.subject), version.id), self._kept
         prints = self._prints.get(key)
         if prints is None or (wanted_fields and prints.fields == wanted_fields):
@@ -127,9 +133,11 @@ class Parser:
     def conflict(
         self, level: Level, new: Version, schema: Schema, earlier: Iterable[Version], lenient: bool
     ) -> Conflict | None:
-        """Does as `levels.check` for `new`, whose parsed form is `schema`. Raises ApiError.
+        """Checks `new`, parsed as `schema`, for compatibility with earlier versions, like `levels.check`. Raises
+        ApiError.
 
-        The results are cached, so the writer repeats no comparison while it holds up other changes."""
+        The results are cached, so the writer repeats no comparison while it holds up other changes.
+        """
         if level is Level.NONE:
             return None
         cache = self._comparisons
@@ -160,16 +168,17 @@ class Parser:
             return False
 
     def forget(self, version: Version) -> None:
-        """Another schema may take the place of this version, also in the references of others."""
+        """Clears the caches after a version was removed, because another schema may take its place, also in
+        references."""
         self._prints.pop((context_of(version.subject), version.id), None)
         self._kept, self._comparisons = Cache(KEPT_CHARACTERS_MAX), Cache(COMPARISONS_MAX)
 
     def _is_stored(self, version: Version) -> bool:
-        """A version may be deleted while the lock is free, and its id may then be imported with another schema."""
+        """Whether a version is still in the state. While the lock was free, it may have been deleted or replaced."""
         return self._find(version.subject, version.version) is version
 
     def _dependencies(self, root: Version) -> list[Version]:
-        """Returns the versions that a schema needs, each after those that it needs itself."""
+        """Returns all versions that a schema references directly or indirectly, dependencies first."""
         done: dict[tuple[str, int], Version] = {}
         path: dict[tuple[str, int], tuple[Version, Iterator[tuple[str, int]]]] = {}
         left, characters = _targets(root), 0

@@ -55,9 +55,9 @@ class Version(Json, kw_only=True):
     version: int
     id: int
     md5: str | None = None
-    """Confluent's registry writes it beside encrypted metadata."""
+    """A digest that Confluent's registry writes when the metadata is encrypted."""
     schema_type: str | None = None
-    """None stands for Avro."""
+    """The schema's type, such as PROTOBUF or JSON. None means Avro."""
     references: tuple[Reference, ...] | None = None
     metadata: Metadata | None = None
     rule_set: RuleSet | None = None
@@ -75,7 +75,7 @@ class Version(Json, kw_only=True):
 
     @property
     def content(self) -> tuple[object, ...]:
-        """Versions with equal content share an id."""
+        """The fields that determine a schema's id: versions with equal content share one."""
         return self.schema_type, self.schema, self.references, self.metadata, self.rule_set
 
     def guid(self) -> str:
@@ -112,29 +112,30 @@ class Mode(Json, kw_only=True):
 
 
 class Deletion(Json):
-    """All versions of a subject up to this one are soft-deleted."""
+    """The record that soft-deletes all versions of a subject up to `version`."""
 
     subject: str
     version: int
 
 
 class HighestIds(Json):
-    """The value of a NOOP record, which other registries do not read.
+    """The highest schema id of each context, stored in a NOOP record that other registries ignore.
 
-    Compaction removes a schema that was deleted permanently. Without this record a restart would give its id again."""
+    Compaction removes a schema that was deleted permanently. Without this record a restart would give its id again.
+    """
 
     highest_ids: dict[str, int]
 
 
 class TopicRecord(NamedTuple):
-    """A record of the topic."""
+    """An encoded key and value for the `_schemas` topic."""
 
     key: bytes
     value: bytes | None
 
 
 class Outcome(NamedTuple, Generic[T]):
-    """The response is valid once the changes are in the topic."""
+    """The result of a changing call: its response, which is valid once `changes` are written to the topic."""
 
     answer: T
     changes: list[TopicRecord] = []  # noqa: RUF012

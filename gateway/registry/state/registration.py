@@ -44,9 +44,9 @@ RESERVED_PREFIX: Final = "$$"
 
 class CompatibilityFailure(NamedTuple):
     reasons: str
-    """In plain words."""
+    """Why the schema is incompatible, in plain words."""
     messages: list[str]
-    """In the form of Confluent's registry."""
+    """The incompatibilities, in the format of Confluent's registry."""
 
 
 def registered(state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool) -> Version | None:
@@ -70,7 +70,7 @@ def registered(state: State, subject: str, request: RegisterSchemaRequest, norma
 
 
 def register(state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool) -> Outcome[Version]:
-    """Raises ApiError."""
+    """Registers a schema, and returns its version with the records to write, if it is new. Raises ApiError."""
     known = registered(state, subject, request, normalizes)
     if known is not None:
         return Outcome(known)
@@ -98,7 +98,7 @@ def register(state: State, subject: str, request: RegisterSchemaRequest, normali
 def check_compatibility(
     state: State, draft: Draft, new: Version, earlier: Iterable[Version]
 ) -> CompatibilityFailure | None:
-    """`earlier` has the newest version first. Raises ApiError."""
+    """Returns why a schema is incompatible with the `earlier` versions (newest first), or None. Raises ApiError."""
     config, earlier = draft.config, iter(earlier)
     newest = list(islice(earlier, 1))
     messages = breaches(draft.schema, new, next(iter(newest), None)) if config.validate_fields else []
@@ -112,7 +112,7 @@ def check_compatibility(
 
 
 def _conflict_of(state: State, draft: Draft, new: Version, earlier: Iterable[Version]) -> Conflict | None:
-    """Only the versions of the same compatibility group count."""
+    """Returns the first conflict with an earlier version in the same compatibility group, or None."""
     group = draft.config.compatibility_group
     if group:
         earlier = (each for each in earlier if property_of(each.metadata, group) == property_of(new.metadata, group))
@@ -129,7 +129,7 @@ def _check_request(subject: str, request: RegisterSchemaRequest) -> None:
 
 
 def _complete_request(request: RegisterSchemaRequest, latest: Version | None) -> RegisterSchemaRequest:
-    """A request without a schema changes only the contract of the latest version."""
+    """Fills in the latest version's schema if a request has only metadata or rules."""
     if latest is None or not request.is_empty or (request.metadata is None and request.rule_set is None):
         return request
     references = list(latest.references or ())
@@ -145,7 +145,7 @@ def _imports(state: State, subject: str) -> bool:
 
 
 def _check_mode(state: State, subject: str, request: RegisterSchemaRequest) -> bool:
-    """Returns whether the schema is imported."""
+    """Raises ApiError if the subject's mode forbids this registration. Returns whether it is an import."""
     check_writable(state, subject)
     imports = _imports(state, subject)
     if imports and _id_of(request) is None:

@@ -34,7 +34,7 @@ _VERSION: Final = msgspec.json.Decoder(Version)
 
 class State:
     def __init__(self, defaults: Config) -> None:
-        """`defaults` apply where the topic has no setting."""
+        """Creates an empty state. `defaults` apply where the topic has no setting."""
         self.defaults = defaults
         self.subjects: dict[str, dict[int, Version]] = {}
         """The versions of each subject, the oldest first. Soft-deleted ones are among them."""
@@ -43,14 +43,17 @@ class State:
         self.recorded_contexts: set[str] = set()
         self.associations: dict[bytes, dict[str, Any]] = {}
         self.highest_ids: dict[str, int] = {}
-        """For each context."""
+        """The highest schema id ever used in each context."""
         self.parser = Parser(self.version)
         self._ids: dict[str, dict[int, dict[str, list[Version]]]] = {}
-        """By context, id and subject."""
+        """The versions, indexed by context, schema id and subject."""
         self._guids: dict[str, list[tuple[str, int]]] = {}
         self._referrers: dict[tuple[str, int], set[tuple[str, int]]] = {}
         self._spellings: dict[bytes, set[bytes]] = {}
-        """Other spellings that a key has in the topic. Compaction takes each for a key of its own."""
+        """For each key, the differently encoded forms that it has in the topic.
+
+        Compaction treats each as a separate key.
+        """
         self._rejected: dict[bytes, Version] = {}
         """The keys whose last record was rejected."""
 
@@ -60,7 +63,7 @@ class State:
         return self.subjects.get(subject, {}).get(number)
 
     def newest_first(self, subject: str, with_deleted: bool = False) -> Iterator[Version]:
-        """Iterates over a copy, so the state may change meanwhile."""
+        """Yields a subject's versions, newest first. It iterates over a copy, so the state may change meanwhile."""
         versions = list(self.subjects.get(subject, {}).values())
         return (each for each in reversed(versions) if with_deleted or not each.deleted)
 
@@ -127,14 +130,14 @@ class State:
         ]
 
     def repairs(self) -> list[TopicRecord]:
-        """Returns the records after which the topic ends with the accepted value of every key."""
+        """Returns the records that overwrite rejected records in the topic with the accepted value of their key."""
         accepted = {key: self.version(each.subject, each.version) for key, each in self._rejected.items()}
         return [TopicRecord(key, None if each is None else msgspec.json.encode(each)) for key, each in accepted.items()]
 
     # Records of the topic.
 
     def apply(self, raw_key: bytes | None, value: bytes | None) -> str | None:
-        """Takes the next record. Returns the reason if it does not count."""
+        """Applies the next record of the topic. Returns the reason if it is rejected or unreadable, else None."""
         try:
             key = _KEY.decode(raw_key or b"")
             problem = self._apply(key, raw_key or b"", value or None)
@@ -262,7 +265,8 @@ class State:
 
 
 def _as_version_of(known: Version, new: Version) -> Version:
-    """Returns `new` with the content that its id has already. All versions of an id then share one text."""
+    """Returns `new` with the content of `known`, which has the same id, so that all versions of an id share one
+    text."""
     return replace(known, subject=new.subject, version=new.version, deleted=new.deleted)
 
 

@@ -21,7 +21,7 @@ _CONTROL: Final = re.compile("[\x00-\x1f\x7f-\x9f]")
 
 
 def split(subject: str) -> tuple[str, str]:
-    """Returns the context, and the name in it."""
+    """Splits a subject into its context and its name within that context."""
     if not subject.startswith(":."):
         return DEFAULT_CONTEXT, subject
     context, _, name = subject[1:].partition(":")
@@ -37,7 +37,7 @@ def joined(context: str, name: str = "") -> str:
 
 
 def within(context: str, subject: str) -> str:
-    """Returns the one spelling of a subject. It is in `context` unless it names a context itself."""
+    """Returns a subject's canonical name. It is placed in `context` unless it names a context itself."""
     if subject.startswith(ALL_CONTEXTS):
         return subject
     return joined(*split(subject)) if subject.startswith(":.") else joined(context, subject)
@@ -57,7 +57,7 @@ def scopes_of(scope: str) -> list[str]:
 
 
 def check_scope(scope: str) -> None:
-    """Raises ApiError for a name that cannot get settings."""
+    """Raises ApiError if a subject or context name is too long, has a control character, or is reserved."""
     if len(scope) > NAME_CHARACTERS_MAX:
         raise ApiError(INVALID_SUBJECT, f"The name of a subject can have {NAME_CHARACTERS_MAX} characters")
     if _CONTROL.search(scope):
@@ -67,7 +67,7 @@ def check_scope(scope: str) -> None:
 
 
 def check_subject(subject: str) -> None:
-    """Raises ApiError for a name that cannot get schemas."""
+    """Raises ApiError if schemas cannot be registered under this subject name."""
     check_scope(subject)
     if subject.startswith(ABOVE_CONTEXTS) or not split(subject)[1]:
         raise _invalid(subject, "it stands for a whole context")

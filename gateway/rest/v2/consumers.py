@@ -53,14 +53,14 @@ class _Creation(Body):
     reset: str | None = msgspec.field(default=None, name="auto.offset.reset")
     auto_commit: str | bool | None = msgspec.field(default=None, name="auto.commit.enable")
     kafka_auto_commit: str | bool | None = msgspec.field(default=None, name="enable.auto.commit")
-    """Kafka's own name. A consumer that ignored it would commit against its user's wish."""
+    """Kafka's own name for `auto.commit.enable`. Ignoring it would commit offsets against the user's wish."""
     min_bytes: MinBytes | None = msgspec.field(default=None, name="fetch.min.bytes")
     timeout_ms: Timeout | None = msgspec.field(default=None, name="consumer.request.timeout.ms")
     # Confluent's proxy has a second name for each of the two.
     other_min_bytes: MinBytes | None = msgspec.field(default=None, name="responseMinBytes")
     other_timeout_ms: Timeout | None = msgspec.field(default=None, name="requestWaitMs")
     refresh_ms: int | None = msgspec.field(default=None, name="topic.metadata.refresh.interval.ms")
-    """Requests that were written for Karapace have it. It has no effect."""
+    """A Karapace option that is accepted for compatibility, and has no effect."""
 
 
 class _Subscription(Body):
@@ -187,7 +187,7 @@ Job = Callable[[Consumer], Any]
 
 
 def _as_job(prepare: Callable[[bytes], Job]) -> Callable[[Request, Caller, Instance], Awaitable[Any]]:
-    """`prepare` reads the body, and returns the consumer's job."""
+    """Builds a handler that runs a job on the consumer instance. `prepare` creates the job from the request body."""
 
     async def handle(request: Request, caller: Caller, instance: Instance) -> Any:
         response = await instance.do(prepare(await request.body()))
@@ -246,7 +246,7 @@ def _seek_to(place: int, body: bytes) -> Job:
 
 
 def _commit(body: bytes) -> Job:
-    """The body names the last record that was handled, and the group stores the offset after it."""
+    """Returns the job for an offset commit. The body has the last handled offsets, so each is stored plus one."""
     given = decode_json(body, _Offsets).offsets if body.strip() else None
     offsets = None if given is None else {each.place: each.offset + 1 for each in given}
     metadata = {each.place: each.metadata for each in given or () if each.metadata}

@@ -32,7 +32,7 @@ from gateway.rest.subjects import SchemaSelector
 PATHS: Final = ("/topics/{topic}", "/topics/{topic}/partitions/{partition}")
 RECORDS_MAX: Final = 50_000
 _OF_RECORDS: Final = (errors.NOT_LOGGED_IN, errors.FORBIDDEN, errors.KAFKA_RETRIABLE_ERROR)
-"""A failed record has one of these codes, or KAFKA_ERROR."""
+"""The error codes that a failed record can have in the response. All other errors become KAFKA_ERROR."""
 
 
 class _Record(Body, gc=False):
@@ -57,7 +57,7 @@ class _Offset(msgspec.Struct, gc=False):
 
 
 class _Part(NamedTuple):
-    """The keys of a request, or its values."""
+    """How to convert either the keys or the values of a request into bytes."""
 
     name: str
     convert: Callable[[msgspec.Raw], bytes]
@@ -138,7 +138,7 @@ def _partition(request: Request) -> int | None:
 
 
 def _records(body: _Records) -> list[_Record]:
-    """As in Confluent's proxy, a wrong type is a bad request, and a missing or unknown field is unprocessable."""
+    """Parses a produce request's records. As with Confluent, a wrong type is a 400, and an unknown field a 422."""
     try:
         given = msgspec.json.decode(body.records, type=list[msgspec.Raw] | None)
     except msgspec.DecodeError:

@@ -28,7 +28,7 @@ from protocol.records.record import Record
 
 TIMEOUT_MAX_MS: Final = 30_000
 TIMER_S: Final = 0.002
-"""The event loop's timers may fire this much too early."""
+"""The margin by which the event loop's timers may fire early."""
 
 
 class _ConsumerRecord(msgspec.Struct, gc=False):
@@ -71,7 +71,7 @@ class _Wait(NamedTuple):
 async def _poll(
     instance: Instance, convert: Callable[[TopicPartition, Record], bytes], deadline_s: float, max_bytes: int
 ) -> PollResult[bytes]:
-    """Waits for the first record on the event loop, so that idle consumers need no threads."""
+    """Polls a consumer until it has records or the deadline passes. It waits on the event loop, without a thread."""
 
     def poll(consumer: Consumer) -> PollResult[bytes] | _Wait:
         timeout_s = max(deadline_s - time.monotonic(), 0.0)
@@ -115,7 +115,7 @@ def _check_accepted(request: Request, format: str) -> None:
 
 
 def _reader_of(format: str, caller: Caller) -> Callable[[bytes, Source, Headers], object]:
-    """Returns a function that raises SerializationError for data in another format. Bytes go out in base64."""
+    """Returns the function that converts stored bytes to a consumer's format, or raises SerializationError."""
     if format == BINARY:
         return lambda data, *_: bytes(data)
     if format == PLAIN_JSON:
@@ -125,7 +125,8 @@ def _reader_of(format: str, caller: Caller) -> Callable[[bytes, Source, Headers]
 
 def _converter(read: Callable[[bytes, Source, Headers], object]) -> Callable[[TopicPartition, Record], bytes]:
     def read_key(key: bytes, topic: str, headers: Headers) -> object:
-        """Keys are often plain strings or numbers, also beside values in another format."""
+        """Decodes a key in the consumer's format, or returns its bytes, since keys are often plain strings or
+        numbers."""
         try:
             return read(key, Source(topic, "key"), headers)
         except SerializationError:

@@ -1,1 +1,1 @@
-"""Version 3 of the interface: administration below `/v3/clusters`, and streams of records to write."""
+"""Version 3 of the API: administration below `/v3/clusters`, and streams of records. Start with `resources.py`."""

@@ -33,7 +33,7 @@ def _word(kind: type[E], fields: Mapping[str, str], name: str) -> E:
 
 
 def _parse_acl(fields: Mapping[str, str]) -> tuple[Pattern, Entry]:
-    """A missing name becomes empty, or None for the resource."""
+    """Parses an ACL or ACL filter. A missing principal or host becomes empty, and a missing resource name None."""
     resource_type, pattern_type = (
         _word(ResourceType, fields, "resource_type"),
         _word(PatternType, fields, "pattern_type"),

@@ -94,7 +94,7 @@ def _assignments(call: Call, cluster: Cluster) -> Iterator[Resource]:
 
 
 def _lags(call: Call, cluster: Cluster) -> list[Resource]:
-    """Returns the partitions in which the group has an offset, from the largest lag down."""
+    """Returns the group's lag in each partition where it has an offset, largest first."""
     group = _group_in_path(call)
     lags = [
         cluster.resource(

@@ -34,7 +34,7 @@ _STRATEGIES: Final = (TOPIC_NAME, RECORD_NAME, TOPIC_RECORD_NAME)
 _TEXT: Final = rb'[^"\\]*(?:\\.[^"\\]*)*'
 _BETWEEN: Final = re.compile(rb"\s*(?:%b\s*)?" % BOM_UTF8)
 _TO_BRACE: Final = re.compile(rb'[^"{}]*(?:"%b"[^"{}]*)*' % _TEXT, re.DOTALL)
-"""It stops at a brace, or at the start of a string whose end has not come."""
+"""Matches JSON up to the next brace outside a string, or up to the start of an unfinished string."""
 _TO_QUOTE: Final = re.compile(_TEXT, re.DOTALL)
 _OPEN, _QUOTE = b'{"'
 
@@ -102,7 +102,7 @@ async def _answers(
 
 
 def _split(splitter: Splitter, piece: bytes) -> tuple[list[bytes], ApiError | None]:
-    """Returns the records before an error, too."""
+    """Returns the JSON objects that end in this piece of the stream, and the error that stopped it, if any."""
     objects: list[bytes] = []
     try:
         for each in splitter.objects(piece):
@@ -122,7 +122,9 @@ class _Stream:
         self._cluster = cluster
         self._topic = topic
         self._chosen: dict[SchemaSelector, ResolvedSchema | ApiError] = {}
-        """For the records that are written together, so that a failure is waited for once."""
+        """The schema lookups and their errors for the current batch of records, so that a failure is waited for only
+        once.
+        """
         self._uses_registry = False
 
     def check(self) -> None:
@@ -176,7 +178,8 @@ class _Stream:
     def _bytes(
         self, part: str, given: _Data | None, headers: list[tuple[str, bytes | None]], fields: dict[str, Any]
     ) -> bytes | None:
-        """Also updates a header that names the schema."""
+        """Serializes a record's key or value, adds its details to `fields`, and updates a header that names its
+        schema."""
         if given is None or given.data == NULL:
             return None
         kind = (given.type or "").upper()
@@ -275,7 +278,7 @@ class Splitter:
 
     @property
     def held_bytes(self) -> int:
-        """The size of the incomplete object."""
+        """The number of buffered bytes of the JSON object that is not yet complete."""
         return len(self._held)
 
     def objects(self, piece: bytes) -> Iterator[bytes]:

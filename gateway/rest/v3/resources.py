@@ -1,4 +1,4 @@
-"""The form of all resources: kind, links, and the cluster's id."""
+"""The common shape of all API v3 resources: their kind, links and cluster id."""
 
 from __future__ import annotations
 
@@ -39,7 +39,10 @@ class Cluster:
         return {"related": self.url(*path)}
 
     def resource(self, kind: str, path: tuple[object, ...], **fields: object) -> Resource:
-        """`path` alternates collections and names, as in `("topics", "orders", "partitions", 0)`."""
+        """Builds a resource with its metadata.
+
+        `path` alternates collections and names: `("topics", "a", "partitions", 0)`.
+        """
         pairs = (f"/{str(each).removesuffix('s')}={name}" for each, name in zip(path[::2], path[1::2], strict=False))
         last = f"/{path[-1]}" if len(path) % 2 else ""
         metadata = {"self": self.url(*path), "resource_name": f"crn:///kafka={self.id}{''.join(pairs)}{last}"}
