@@ -37,7 +37,7 @@ ROLES: Final = {
 
 
 class AclSyntaxError(Exception):
-    """The input cannot be parsed."""
+    """The words of an ACL command cannot be parsed."""
 
 
 class AclSpec(NamedTuple):

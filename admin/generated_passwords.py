@@ -8,8 +8,11 @@ from typing import Final
 from protocol.sasl.scram import SCRAM_SHA_512
 
 GENERATED_ITERATIONS: Final = 4127
-"""This unusual SCRAM iteration count marks a generated password. The mark is part of Kafka's own metadata, so all hosts
-see it, a restore keeps it, and it disappears when someone sets a password by hand."""
+"""The unusual SCRAM iteration count that marks a generated password.
+
+The mark is part of Kafka's own metadata, so all hosts see it, a restore keeps it, and it disappears when someone sets a
+password by hand.
+"""
 
 
 def is_generated_password(iterations: Mapping[str, int]) -> bool:

@@ -36,7 +36,7 @@ class AclChecker:
         self._client = client
 
     def check(self, wanted: Mapping[Pattern, Iterable[Entry]]) -> None:
-        """Raises ClientError if one of the ACLs can never match."""
+        """Checks that each of the ACLs can match some request, and raises ClientError if one cannot."""
         for problem in self.find_problems(wanted):
             raise ClientError(f"Such an ACL would have no effect: {problem}")
 

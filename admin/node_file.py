@@ -46,7 +46,7 @@ class Controller(NamedTuple):
     id: int
     directory_id: Uuid
     endpoints: dict[str, Address]
-    """Its controller endpoints, by listener name."""
+    """The controller's endpoints, by listener name."""
 
     @property
     def seat(self) -> VoterKey:
@@ -55,7 +55,10 @@ class Controller(NamedTuple):
 
 class NodeFile:
     def __init__(self, file: str, config: NodeConfig | None = None) -> None:
-        """`config` is the parsed file, if the caller has it. Raises ClientError if the file is invalid."""
+        """Loads a node's server.properties, unless `config` already has it parsed.
+
+        Raises ClientError if it is invalid.
+        """
         self._file = file
         try:
             self._config: NodeConfig = config or load_node_config(Path(file), is_for_serving=False).config

@@ -19,7 +19,7 @@ OF_ADDRESSES: Final = ("connection_creation_rate",)
 
 
 class QuotaSyntaxError(Exception):
-    """The input cannot be parsed."""
+    """The words of a quota command cannot be parsed."""
 
 
 def quota(text: str, entity: Mapping[str, str | None]) -> tuple[str, float]:

@@ -18,7 +18,7 @@ REVOCATION_KEY: Final = "barnabas.sasl.revocation.enable"
 
 
 def check_not_built_in(client: Client, user: str) -> None:
-    """Raises ClientError for a user whose password every node derives from the cluster key."""
+    """Checks that a user is not built in, with a password derived from the cluster key. Raises ClientError if it is."""
     if user not in (ADMIN_USER, REGISTRY_USER):
         return
     with suppress(RefusedError):  # Changing users takes another permission than reading settings.

@@ -61,7 +61,7 @@ class VoterStatus(NamedTuple):
             self.check_majority(without=new.id)
 
     def check_majority(self, without: int) -> None:
-        """Raises ClientError if the quorum would lose its majority without this voter."""
+        """Checks that the quorum would keep its majority without this voter. Raises ClientError if not."""
         left = self.voters.keys() - {without}
         if not left:
             raise ClientError(f"Controller {without} is the only voter")
@@ -96,7 +96,7 @@ def observe_votes(client: Client, expected: Collection[int] = ()) -> VoterStatus
 
 
 def votes_of(client: Client) -> VoterStatus:
-    """Like `observe_votes`, but raises ClientError unless the voters can be changed."""
+    """Returns the status of the quorum's voters. Raises ClientError if the cluster's voters cannot be changed."""
     votes = observe_votes(client)
     if not votes.voters:
         raise UnsupportedApiError("This cluster has no KRaft quorum")

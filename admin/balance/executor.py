@@ -45,7 +45,7 @@ The topic's name is too long for the name of the copy, or the broker does not mo
 
 
 class MoveError(ClientError):
-    """The plan cannot be continued."""
+    """A rebalance or decommission cannot continue with its planned moves."""
 
 
 class Reporter(NamedTuple):

@@ -354,7 +354,7 @@ class _Planner:
         self._check_spread(partition, [each for each in others if not self._has_space(partition, each)])
 
     def _check_spread(self, partition: int, without_space: Collection[int]) -> None:
-        """Raises PlanError if the partition has lost a machine or a rack only for lack of space."""
+        """Checks that lack of space has not put a partition on fewer machines or racks. Raises PlanError."""
         old, replicas = self.partitions[partition], self._replicas[partition]
         registered = self._layout.brokers.keys() & old.replicas
         for unit, count in (("machine", self._topology.count_machines), ("rack", self._topology.count_racks)):

@@ -162,7 +162,7 @@ def remove_lists(client: Client, topics: Collection[str]) -> None:
 
 
 def _check_free(client: Client, topics: Collection[str], brokers: Sequence[int]) -> None:
-    """Raises ClientError if another throttle is already set, since it would be overwritten."""
+    """Checks that no throttle is set on these topics and brokers, as it would be overwritten. Raises ClientError."""
     kind, name, keys = "", "", RATES
     for topic in _lists(client, topics):
         kind, name, keys = "topic", topic, REPLICAS

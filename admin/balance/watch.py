@@ -25,7 +25,7 @@ class WatchPolicy:
         self._cooldowns: dict[TopicPartition, int] = {}
 
     def check(self, layout: Layout) -> Moves:
-        """Returns the moves to make now."""
+        """Runs one periodic check of the balance, and returns the moves to make now, if any."""
         self._cooldowns = {partition: left - 1 for partition, left in self._cooldowns.items() if left}
         moves = plan_rebalance(pin(layout, self._cooldowns), self._tolerance)
         self._streak = self._streak + 1 if moves else 0

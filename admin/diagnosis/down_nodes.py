@@ -9,7 +9,7 @@ from admin.diagnosis.snapshot import Outcome, Snapshot
 from common.quantities import duration_text, pluralize
 
 SILENT_MS: Final = 10_000
-"""A node that has not fetched metadata for this long has lost contact with the active controller."""
+"""The time without a metadata fetch after which a node counts as cut off from the active controller."""
 NO_RESPONSE: Final = (Outcome.REFUSED, Outcome.TIMEOUT, Outcome.NO_ROUTE, Outcome.SILENT, Outcome.UNKNOWN_NAME)
 
 

@@ -130,7 +130,7 @@ class Listeners(Struct):
     name: str
     """The name of the listener that this client uses."""
     bound: str
-    """The setting `listeners`."""
+    """The value of the broker's `listeners` setting."""
     other_advertised: list[str] = []
     """The other entries of `advertised.listeners`."""
     alternatives: list[Probe] = []
@@ -315,7 +315,7 @@ class OpenTransaction(Struct):
     start_offset: int
     last_write_ms: int
     transactional_id: str | None = None
-    """None where no coordinator knows the producer."""
+    """The producer's transactional id. None if no coordinator knows the producer."""
     state: str = ""
     started_ms: int = -1
     timeout_ms: int = -1

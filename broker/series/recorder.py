@@ -24,7 +24,7 @@ class SeriesRecorder:
     def __init__(
         self, history: SeriesHistory, sampler: SeriesSampler, persister: SeriesPersister | None, clock: Clock
     ) -> None:
-        """Starts recording."""
+        """Starts recording the time series, and schedules loading the earlier history from the file."""
         self._history = history
         self._sampler = sampler
         self._persister = persister

@@ -1,8 +1,8 @@
-"""uvicorn's HTTP/1.1 protocol on httptools (llhttp), extended with header limits and ignoring of upgrades.
+"""A subclass of uvicorn's HTTP/1.1 protocol on httptools (llhttp) that fixes three of its shortcomings.
 
-It has no limit on the size of headers, nor on the time until they are complete. And it drops the body of a request that
-offers an upgrade, as Java's HttpClient does for HTTP/2 by default. uvicorn's protocol on h11 costs a REST write half as
-much CPU time again.
+uvicorn's version limits neither the size of headers nor the time until they are complete. And it drops the body of a
+request that offers an upgrade, as Java's HttpClient does for HTTP/2 by default. uvicorn's other protocol, on h11, is no
+alternative: it costs a REST write half as much CPU time again.
 """
 
 from __future__ import annotations

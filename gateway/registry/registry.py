@@ -88,7 +88,7 @@ class Registry:
         return not self._is_started and await asyncio.to_thread(is_missing)
 
     async def check_health(self) -> None:
-        """Raises ApiError or ClientError if requests would fail. It does not start the registry."""
+        """Checks whether requests would work, without starting the registry. Raises ApiError or ClientError if not."""
         if not self._is_started:
             await asyncio.to_thread(self._check_topic)
             return

@@ -18,7 +18,7 @@ _FORM: Final = re.compile(
 
 class Direction(Enum):
     BACKWARDS = "b"
-    """The newest records come first."""
+    """Reads backwards, so that the newest records come first."""
     FORWARDS = "f"
     LIVE = "l"
     """Reads forwards, and keeps following new records."""

@@ -144,7 +144,7 @@ def without_version(metadata: Metadata | None) -> Metadata:
 
 
 def check_rules(rule_set: RuleSet | None) -> None:
-    """Raises ApiError for a rule that no client could run."""
+    """Validates the rules of a rule set. Raises ApiError for one that no client could run."""
     if rule_set is None:
         return
     names: set[str | None] = set()

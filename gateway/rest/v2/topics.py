@@ -1,4 +1,4 @@
-"""Brokers, topics and partitions."""
+"""The API v2 calls that describe brokers, topics and partitions."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""ACLs: search, create, delete."""
+"""The API v3 calls that search, create and delete ACLs."""
 
 from __future__ import annotations
 

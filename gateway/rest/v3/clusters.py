@@ -1,4 +1,4 @@
-"""The cluster and its brokers."""
+"""The API v3 calls that describe the cluster and its brokers."""
 
 from __future__ import annotations
 

@@ -277,7 +277,7 @@ class ClassicGroup:
             raise ApiError(ErrorCode.NON_EMPTY_GROUP)
 
     def check_member(self, member_id: str, group_instance_id: str | None) -> None:
-        """Raises ApiError unless there is such a member, and it holds the instance id if one is given."""
+        """Checks that a member exists, and holds the instance id if one is given. Raises ApiError if not."""
         if group_instance_id is not None:
             holder = self.static_members.get(group_instance_id)
             if holder is None:

@@ -73,9 +73,11 @@ class ClassicMembers:
         self._check_protocols(group, request)
 
     def _check_protocols(self, group: ConsumerGroup, request: JoinGroupRequest) -> None:
-        """Raises ApiError unless the request shares a protocol with all other classic members, as a downgrade needs.
+        """Checks that a JoinGroup shares a protocol with all other classic members, as a downgrade needs. Raises
+        ApiError.
 
-        The error is retriable if that depends on protocols that are not known. Those members are told to rejoin."""
+        The error is retriable if that depends on protocols that are not known. Those members are told to rejoin.
+        """
         names = [each.name for each in request.protocols]
         if any(group.classic_protocols.get(name, 0) == group.classic_count for name in names):
             return

@@ -39,7 +39,7 @@ OUTDATED_HASH: Final = 0
 
 
 def check_upgrade(group: ClassicGroup, settings: GroupSettings) -> None:
-    """Raises ApiError if a member of the new protocol must not join a classic group."""
+    """Checks that a classic group may be upgraded for a member of the new protocol. Raises ApiError if not."""
     reason = None
     if not settings.may_upgrade:
         reason = "group.consumer.migration.policy does not allow it"

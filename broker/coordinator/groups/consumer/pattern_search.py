@@ -50,7 +50,7 @@ class PatternSearches:
         """The groups whose patterns are being looked up."""
 
     def check(self, group: ConsumerGroup, pattern: str) -> None:
-        """Raises ApiError for an invalid pattern."""
+        """Validates a subscription's regular expression. Raises ApiError if it is invalid."""
         if pattern and pattern not in group.pattern_subscribers:
             try:
                 compile_re2(pattern)

@@ -46,7 +46,7 @@ class ConsumerRequests:
         return self._shards.perform_or_refuse(request.group_id, "consumer-group-heartbeat", watched, _error_response)
 
     def _check(self, client: ClientInfo, request: ConsumerGroupHeartbeatRequest) -> None:
-        """Raises ApiError for a request that is invalid regardless of its group."""
+        """Validates the parts of a heartbeat that do not depend on its group. Raises ApiError."""
         problem = _validation_error(request, client.api_version)
         if problem is not None:
             raise ApiError(ErrorCode.INVALID_REQUEST, problem)
