@@ -68,7 +68,10 @@ def _read_pending_choice(installation: Installation) -> HistoryChoice | None:
 
 
 def _list_awaited(choice: HistoryChoice | None) -> list[str]:
-    """After `keep-history`, a majority is not enough. The key lacks the chosen node if that has joined later."""
+    """Returns the address of the controller that this node must wait for after `keep-history`, if any.
+
+    A majority is not enough then, and the cluster key lacks the chosen node if it joined later.
+    """
     if choice is None or CONTROLLER not in choice.awaited_addresses:
         return []
     return [str(Address(*choice.awaited_addresses[CONTROLLER]))]

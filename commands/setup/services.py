@@ -33,13 +33,13 @@ STOP_S: Final = 180.0
 
 class Service(Protocol):
     log_hint: str
-    """How the user reads its log."""
+    """The command with which the user can read the service's log."""
 
     def is_running(self) -> bool:
-        """Whether its process exists. It may not be ready yet."""
+        """Whether the service's process exists. It may not be ready yet."""
 
     def start(self) -> None:
-        """Does not wait until it is ready."""
+        """Starts the service unless it is running, without waiting until it is ready."""
 
     def stop(self) -> None: ...
 
@@ -75,7 +75,10 @@ class SystemdService:
 
 
 class BackgroundProcess:
-    """The process holds a lock for its whole life. Unlike a file with its id, that never names another process."""
+    """A service that runs as a background process, for an installation with `--dir`.
+
+    The process holds a file lock while it runs. Unlike a PID file, a lock can never point to another process.
+    """
 
     def __init__(self, installation: Installation, name: str, words: Sequence[str], variables: Path) -> None:
         self._installation = installation
@@ -141,7 +144,9 @@ def find_services(installation: Installation) -> Services:
 
 
 def build_environment(installation: Installation, variables: Mapping[str, str]) -> dict[str, str]:
-    """Returns the environment of a service. It must not depend on the shell from which it was started."""
+    """Returns the environment variables for a service, without the Kafka, Barnabas and store variables of the caller's
+    shell.
+    """
     if installation.is_system:
         return {"PATH": os.defpath, "HOME": str(installation.default_data.parent), **variables}
     ignored = ("KAFKA_", "BARNABAS_", "CLUSTER_ID", "NOTIFY_SOCKET", *STORE_PREFIXES.values())
@@ -150,7 +155,10 @@ def build_environment(installation: Installation, variables: Mapping[str, str]) 
 
 
 def run_as_service(installation: Installation, *words: str, variables: Mapping[str, str] | None = None) -> str:
-    """Runs a command of Barnabas with the node's user. Returns its output, and lets its errors pass."""
+    """Runs a `barnabas` command with the node's user and environment, and returns its standard output.
+
+    Its standard error is not captured. Raises SetupError if it fails.
+    """
     if variables is None:
         variables = read_variables(installation.node_variables)
     user = installation.find_service_user()

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 _COMMENT: Final = r"[ \t]*[#;].*\n"
 _LINE: Final = re.compile(rf"{_COMMENT}|(?:.*\\\r?\n(?:{_COMMENT})*)*.*\n")
-"""A comment, or a line with its continuations, between which systemd skips comments."""
+"""Matches one logical line of a unit: a comment, or a line with its continuations, between which comments may occur."""
 
 
 class _Line(NamedTuple):

@@ -26,14 +26,18 @@ from storage.remote.location import parse_url
 UNIT_FOLDER: Final = Path("/etc/systemd/system")
 _PREFIX: Final = find_package_prefix()
 UNIT_PROGRAM: Final = (str(_PREFIX / "bin" / "barnabas"),) if _PREFIX else (sys.executable, "-P", "-m", "barnabas")
-"""It names no folder of a release or of a Python version, so that the unit survives upgrades."""
+"""The command with which units run Barnabas. It has no release or Python version in its path, so it survives
+upgrades.
+"""
 _TEMPLATES: Final = {NODE_UNIT: "commands.setup", WATCH_UNIT: "admin.watch"}
 _READ_ONLY_FOLDERS: Final = ("/usr", "/etc", "/boot", "/efi")
-"""Those of ProtectSystem=full."""
+"""The folders that systemd makes read-only under ProtectSystem=full."""
 _PRIVILEGED_PORTS: Final = range(1, 1024)
 _SYSTEM_USER_IDS: Final = range(892, 500, -1)
-"""Distributions count their own users up from 100 and down from 999, so these are likely free on the other hosts
-too."""
+"""The user ids to try for the service user.
+
+Distributions count their own users up from 100 and down from 999, so these are likely free on the other hosts too.
+"""
 
 
 def choose_user_id(installation: Installation, wanted: int | None) -> int | None:
@@ -56,7 +60,9 @@ def create_service_user(user_id: int) -> None:
 
 
 def plan_units(installation: Installation, old_data: Path, data: Path, *, is_upgrade: bool) -> list[FileChange]:
-    """A node's units keep the user's edits. A unit that the user has replaced stays as it is."""
+    """Plans the systemd units of the node and the watcher. The user's edits are kept, and a hand-written unit is
+    untouched.
+    """
     changes = []
     for name in _TEMPLATES:
         file = UNIT_FOLDER / name
@@ -75,7 +81,7 @@ def plan_units(installation: Installation, old_data: Path, data: Path, *, is_upg
 
 
 def build_unit(name: str, data: Path) -> str:
-    """Adapts the unit that the manual installs by hand."""
+    """Returns the text of a systemd unit: the manual's template, with this installation's program and data folder."""
     _, _, text = files(_TEMPLATES[name]).joinpath(name).read_text().partition("\n")
     text = text.replace("/opt/barnabas/bin/barnabas", " ".join(map(_quote, UNIT_PROGRAM)))
     text = text.replace(f"RequiresMountsFor={SYSTEM_DATA.parent}", f"RequiresMountsFor={_quote(str(data))}")
@@ -106,10 +112,12 @@ def _write_drop_in(installation: Installation, name: str, section: str, lines: l
 
 
 def build_mount_dependencies(installation: Installation, config: NodeConfig) -> list[str]:
-    """Returns the lines that start the node after its further disks are mounted, and stop it before they are unmounted.
+    """Returns unit lines that start the node after its additional disks are mounted, and stop it before they are
+    unmounted.
 
     With RequiresMountsFor=, as for the first disk, systemd would stop the whole node when one of them disappears.
-    WantsMountsFor= needs systemd 256, so these lines name each mount unit that could hold a directory."""
+    WantsMountsFor= needs systemd 256, so these lines name each mount unit that could hold a directory.
+    """
     folders = {(installation.folder / each).resolve() for each in config.log_dirs if each != config.metadata_log_dir}
     paths = sorted({path for each in folders for path in (each, *each.parents) if path.name})
     names = " ".join(f"{_escape_path(each)}.mount" for each in paths)

@@ -23,7 +23,10 @@ from protocol.internal_topics import REGISTRY_GROUP_ID, SCHEMAS_TOPIC
 from protocol.sasl.scram import SCRAM_SHA_512
 
 _SERIALS: Final = range(1, 800)
-"""Other iteration counts, such as 5000 or 8192, were set by hand."""
+"""The cluster key serials that a built-in user's SCRAM iteration count can encode.
+
+Counts that give another serial, such as 5000 or 8192, were set by hand.
+"""
 BUILT_IN_USERS: Final = (ADMIN_USER, REGISTRY_USER)
 SCHEMAS: Final = Pattern(ResourceType.TOPIC, SCHEMAS_TOPIC, PatternType.LITERAL)
 REGISTRY_GROUP: Final = Pattern(ResourceType.GROUP, REGISTRY_GROUP_ID, PatternType.LITERAL)
@@ -58,13 +61,13 @@ def set_built_in_users(client: Client, key: ClusterKey) -> None:
 
 
 def find_key_serial(image: MetadataImage) -> int:
-    """Returns the serial number of a cluster's key, which the iteration counts of its built-in users record."""
+    """Returns the serial of the cluster's key, which is encoded in the SCRAM iteration counts of the built-in users."""
     credentials = [image.scram.credentials.get((SCRAM_SHA_512.type, user)) for user in BUILT_IN_USERS]
     return _find_serial(each.iterations for each in credentials if each is not None) or 1
 
 
 def read_key_serial(client: Client) -> int | None:
-    """Like `find_key_serial`, for a running cluster. Returns None if no built-in user has a generated password."""
+    """Asks a running cluster for the serial of its key. Returns None if no built-in user has a generated password."""
     return _find_serial(each.get(SCRAM_SHA_512.name, 0) for each in describe_passwords(client, BUILT_IN_USERS).values())
 
 
@@ -78,7 +81,7 @@ def allow(user: str, *operations: Operation) -> list[Entry]:
 
 
 def can_log_in(address: Address, ca: str, user: str, password: str) -> bool:
-    """Raises ClientError if the node cannot be asked."""
+    """Whether the node at `address` accepts the user's password. Raises ClientError if the node cannot be asked."""
     with Client([address], settings_of(build_login(user, password) | build_trust(ca), SETTINGS)) as client:
         try:
             client.retry(client.view)
@@ -88,7 +91,9 @@ def can_log_in(address: Address, ca: str, user: str, password: str) -> bool:
 
 
 def wait_for_login(addresses: Iterable[Address], ca: str, user: str, password: str) -> None:
-    """A new password takes a moment to reach each node."""
+    """Waits until the nodes at all `addresses` accept the user's password. A new one takes a moment to reach each
+    node.
+    """
     pending = list(addresses)
 
     def find_obstacle() -> str | None:

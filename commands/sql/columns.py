@@ -1,11 +1,11 @@
-"""Turns the shape of the loaded values into typed columns, and warns wherever a column differs from the values.
+"""Turns the types found in loaded values into typed SQL columns, and warns wherever a column differs from the values.
 
-`json_transform` would convert a value of another type, such as `true` to 1. So a field with odd values is extracted as
-JSON first, and converted by an expression that makes them NULL.
+A few values may be outliers with another type than the rest of their field: at most a third of all values, and no more
+than five or a tenth, whichever is larger. `json_transform` would convert them, such as `true` to 1. So such a field is
+extracted as JSON first, and converted by an expression that makes the outliers NULL.
 
-Values are odd if they are at most a tenth of all, or at most five and a third. Names that differ in letter case get the
-more frequent spelling. A recursive value, a `Struct`, an untyped map or an object of over 500 fields is a struct only
-if the query names its fields, and otherwise JSON.
+Names that differ in letter case get the more frequent spelling. A recursive value, a `Struct`, an untyped map or an
+object of over 500 fields is a struct only if the query names its fields, and otherwise JSON.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ class TypeOptions:
     """The arguments of `--type`."""
 
     types: dict[str, str]
-    """The SQL type by the field's path in lower case, with or without its table."""
+    """The SQL type chosen for each field, by the field's lower-case path, which may begin with the table's name."""
     used: set[str] = field(default_factory=set)
 
     def find(self, table: str, path: FieldPath) -> str | None:
@@ -48,9 +48,9 @@ class TypeOptions:
 
 class Column(NamedTuple):
     structure: Any
-    """As `json_transform` takes it: the name of a type, or a list or a dict of structures."""
+    """The column's structure argument for DuckDB's `json_transform`: a type name, or a list or dict of structures."""
     finish: Callable[[str], str] | None = None
-    """Returns the SQL that converts the result of `json_transform`."""
+    """A function that wraps the SQL for the result of `json_transform` in a further conversion, if one is needed."""
 
     def of_json(self, text: str) -> str:
         value = f"json_transform({text}, {quote(json.dumps(self.structure), chr(39))})"
@@ -65,7 +65,7 @@ class ColumnPlanner:
         self._table, self._origin, self._counter, self._usage, self._options = table, origin, counter, usage, options
         self._variables = 0
         self._usual: dict[FieldPath, str] = {}
-        """For a field with odd values, the condition that the others meet."""
+        """For each field that has outliers of another type, the SQL condition that its regular values meet."""
         self.warnings: list[str] = []
 
     def plan(self, root: Shape, taken: Collection[str]) -> str | None:
@@ -105,7 +105,9 @@ class ColumnPlanner:
         )
 
     def _choose_kind(self, shape: Shape, path: FieldPath, kinds: list[str]) -> str | None:
-        """Returns None if the field really is mixed."""
+        """Returns the JSON kind, such as `number`, for a field with values of several kinds, or None if no kind
+        dominates.
+        """
         counts = self._counter.count_by(path, _kind_of_json("j", shape))
         if not counts:
             return kinds[0]
@@ -227,7 +229,9 @@ class ColumnPlanner:
         return Column(structure, self._bind(pack))
 
     def _choose_names(self, fields: Collection[str], path: FieldPath, taken: Collection[str]) -> list[str]:
-        """Names are case-insensitive in SQL, so the most frequent spelling gets the column."""
+        """Returns the field names that get a column. Among names that differ only in case, the most frequent one is
+        chosen.
+        """
         spellings: dict[str, list[str]] = {}
         for name in fields:
             spellings.setdefault(name.lower(), []).append(name)
@@ -258,7 +262,7 @@ class ColumnPlanner:
         return lambda items: f"list_transform({items}, lambda {name}: {convert(name)})"
 
     def _bind(self, convert: Callable[[str], str]) -> Callable[[str], str]:
-        """Makes `convert` take a variable, so that it may repeat its argument without computing it again."""
+        """Wraps an SQL conversion so that its argument is evaluated once, however often `convert` repeats it."""
         each = self._for_each(convert)
         return lambda value: f"{each(f'[{value}]')}[1]"
 

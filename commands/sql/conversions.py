@@ -49,7 +49,7 @@ def find_promotion(writer: FieldType, reader: FieldType, language: str) -> Conve
 
 
 def _time_text(number: int, type_: FieldType) -> str:
-    """Reads an Avro integer whose field has gained a logical type."""
+    """Formats an Avro integer as a date or time, for a field that has gained a logical type in a later version."""
     seconds, fraction = (number * 86_400, 0) if type_.kind is Kind.DATE else divmod(number, 10 ** (type_.scale or 0))
     try:
         day, _, clock = (_EPOCH + timedelta(seconds=seconds)).isoformat().removesuffix("+00:00").partition("T")
@@ -87,4 +87,4 @@ MESSAGES: Final[dict[str, tuple[FieldType, Convert]]] = {
     ),
     "confluent.type.Decimal": (FieldType(Kind.DECIMAL), _confluent_decimal),
 }
-"""Protobuf messages that are one value in SQL, unless the query names their parts."""
+"""The Protobuf messages that become a single SQL value unless the query names their fields, with type and converter."""

@@ -1,4 +1,4 @@
-"""Describes the changes of an Avro schema after which Java and fastavro read different values from old records. Pure.
+"""Warns about Avro schema changes after which Java and fastavro read different values from old records. Pure.
 
 Each function returns warnings, and only about fields that the query may use.
 """
@@ -45,9 +45,12 @@ def of_branch_aliases(branch: History, newest_union: FieldType, usage: FieldUsag
 
 
 def of_logical_types(writer: FieldType, reader: FieldType, chosen: FieldType, usage: FieldUsage) -> list[str]:
-    """Java applies the reader's logical type to the stored number or bytes, and fastavro the writer's.
+    """Returns a warning if a field's Avro logical type has changed so that readers disagree about old values.
 
-    `chosen` is the type that the query gets."""
+    Java applies the reader's logical type to the stored number or bytes, and fastavro the writer's.
+
+    `chosen` is the type that the query gets.
+    """
     if (writer.logical_type, writer.scale) == (reader.logical_type, reader.scale) or not _is_used(usage):
         return []
     if {writer.kind, reader.kind} <= {Kind.STRING, Kind.UUID} or (writer.kind in INTEGERS and reader.kind in TIMES):

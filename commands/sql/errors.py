@@ -24,7 +24,10 @@ _NO_TABLE: Final = re.compile(r'Table with name "?(.*?)"? does not exist')
 def explain_error(
     error: duckdb.Error, text: str, topics: Collection[str], columns: Collection[str], empty: Collection[str]
 ) -> ClientError:
-    """`text` is the query, `columns` has all names in its tables, and `empty` its topics without records."""
+    """Converts a DuckDB error into a ClientError in terms of the user's query, with suggestions for misspelt names.
+
+    `text` is the query, `columns` has all names in its tables, and `empty` its topics without records.
+    """
     message, excerpt = str(error), ""
     if found := _EXCERPT.search(message):
         # DuckDB quotes the statement that it runs, which may be one of ours.
@@ -59,7 +62,7 @@ def describe_missing_topic(name: str, topics: Collection[str]) -> str:
 
 
 def _suggest(name: str, known: Collection[str]) -> str:
-    """Names are case-insensitive. The suggestion is written as SQL needs it."""
+    """Returns a "did you mean" hint for a name, ignoring case and quoted as SQL needs it, or an empty string."""
     by_folded = {each.lower(): each for each in known}
     similar = by_folded.get(did_you_mean(name.lower(), by_folded).removeprefix("; did you mean ")[:-1])
     return f"; did you mean {similar if similar.isidentifier() else quote(similar)}?" if similar else ""

@@ -13,7 +13,7 @@ from commands.sql.syntax import quote
 
 class FieldPath(NamedTuple):
     names: tuple[str, ...] = ()
-    """The names of fields, without the steps into lists and maps."""
+    """The field names along the path, without the steps into lists and maps."""
     json_path: str = "$"
     is_repeated: bool = False
 
@@ -36,13 +36,15 @@ class FieldCounter:
         self._db, self._table = db, table
 
     def count_by(self, path: FieldPath, expression: str) -> Counter[Any]:
-        """Groups the values that are not null by an expression of `j`, the JSON, and `x`, its text."""
+        """Counts a field's non-null values by the result of an SQL expression, in which `j` is the JSON and `x` its
+        text.
+        """
         found = f"json_extract({FIELDS}, {quote(path.json_path, chr(39))})"
         values = f"select {f'unnest({found})' if path.is_repeated else found} as j from {self._table}"
         return self._group(f"select j, j ->> '$' as x from ({values})", expression)
 
     def count_column_by(self, name: str, expression: str) -> Counter[Any]:
-        """Groups the values of `_key` or `_value` by an expression of `x`."""
+        """Counts the values of `_key` or `_value` by the result of an SQL expression, in which `x` is the value."""
         return self._group(f"select {name} as x from {self._table}", expression)
 
     def _group(self, values: str, expression: str) -> Counter[Any]:
@@ -57,5 +59,5 @@ class FieldCounter:
 
 
 def is_few(count: int, total: int) -> bool:
-    """Tells whether so many values are exceptions, rather than a second type."""
+    """Whether `count` out of `total` values are few enough to be outliers, rather than a second type of the field."""
     return count <= max(total // 10, 5) and 3 * count <= total

@@ -30,7 +30,7 @@ _BATCH_ROWS: Final = 200
 
 
 class _File(io.BufferedReader):
-    """A file as the readers of `produce` take it."""
+    """A local file with the reading methods that the CSV and JSON parsers of `produce` expect."""
 
     signal: int | None = None
 
@@ -51,7 +51,10 @@ def is_file(name: str) -> bool:
 
 
 def load_file(context: Context, name: str) -> tuple[Table, list[str]]:
-    """Returns the table and its warnings. DuckDB reads a file that `produce` would read only with more options."""
+    """Loads a CSV or JSON file as a table, and returns it with its warnings.
+
+    If the parsers of `produce` reject the file, DuckDB's own reader is used instead, with a warning.
+    """
     origin = _ORIGINS[Path(name).suffix.lower()]
     table, warnings = Table(context, name, origin, []), list[str]()
     try:

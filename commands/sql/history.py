@@ -16,18 +16,20 @@ from schemas.field_types import ELEMENT, FieldType, Kind
 
 T = TypeVar("T")
 Spellings: TypeAlias = Mapping[str, frozenset[str]]
-"""A set of names, by their form in lower case."""
+"""A set of names, grouped by their lower-case form."""
 
 
 def branches_of(type_: FieldType) -> Mapping[str, FieldType]:
-    """Returns the branches by their labels. Any other type counts as a union of one branch."""
+    """Returns a union type's branches by label. Any other type counts as a union of one branch."""
     return type_.members if type_.kind is Kind.UNION else {type_.label or type_.kind: type_}
 
 
 class _summary(Generic[T]):
-    """A cached property whose function also takes the property's value in the next version, or None in the newest.
+    """A cached property of `History` that is computed from its own value in the next newer version (None for the
+    newest).
 
-    It uses a loop, because a subject can have more versions than Python's recursion limit allows."""
+    It uses a loop, because a subject can have more versions than Python's recursion limit allows.
+    """
 
     def __init__(self, compute: Callable[[History, T | None], T]) -> None:
         self._compute, self._name = compute, compute.__name__
@@ -46,16 +48,16 @@ class _summary(Generic[T]):
 
 class Default(NamedTuple):
     source: History
-    """The version that has the default."""
+    """The field in the schema version that declares the default."""
     value: Any
 
 
 class UnionNames(NamedTuple):
-    """The branches of a field in a version and all later ones."""
+    """The kinds, labels and field names of a union's branches, in one schema version and all later ones."""
 
     kinds: frozenset[Kind]
     labels: Spellings
-    """With and without their namespaces."""
+    """The labels of the branches, both with and without their namespaces."""
     fields: Spellings
     """The fields of the branches that are records."""
 
@@ -64,20 +66,24 @@ class History:
     """The type of a field in one version, with a link to the next version that has the field."""
 
     def __init__(self, type_: FieldType, newer: History | None = None, name: str = "") -> None:
-        """`name` is the field's name in this version, if it belongs to a record."""
+        """Links a field's type to the `newer` version. `name` is the field's name in this version, if it is in a
+        record.
+        """
         self.type, self.newer, self.name = type_, newer, name
         self.newest: History = newer.newest if newer else self
         self.is_ever_union: bool = type_.kind is Kind.UNION or (newer is not None and newer.is_ever_union)
 
     @_summary
     def fields(self, later: RecordFields | None) -> RecordFields:
-        """The fields of this version. If it is no record, those of the next one that is."""
+        """The record fields of this version and later ones. If this version is no record, they begin at the next that
+        is.
+        """
         later = later or RecordFields()
         return later.add_older(self.type) if self.type.kind is Kind.RECORD else later
 
     @_summary
     def elements(self, later: Mapping[Kind, History] | None) -> Mapping[Kind, History]:
-        """The elements of the first array and of the first map, from this version on."""
+        """The history of the element type, by container kind (array or map), from this version on."""
         later, kind = later or {}, self.type.kind
         if kind not in (Kind.ARRAY, Kind.MAP):
             return later
@@ -98,7 +104,9 @@ class History:
 
     @_summary
     def default(self, later: Default | None) -> Default | None:
-        """The newest valid default, because a version may remove a default that an earlier one has added."""
+        """The field's newest valid default from this version on. The newest version itself may have removed the
+        default.
+        """
         if later is None and self.type.load_default:
             with suppress(InvalidValueError):
                 return Default(self, self.type.load_default())
@@ -115,7 +123,9 @@ class RecordFields:
 
     def __init__(self) -> None:
         self.histories: dict[int, History] = {}
-        """By id, from the oldest of these versions that has the field. The newest version's fields come first."""
+        """The history of each field by id, starting at its oldest version here. The newest version's fields come
+        first.
+        """
         self.own: dict[int, History] = {}
         """The fields of the oldest version."""
         self.newest: dict[int, History] | None = None
@@ -124,7 +134,7 @@ class RecordFields:
         self._by_alias: dict[str, int] = {}
 
     def add_older(self, record: FieldType) -> RecordFields:
-        """Returns the fields with those of the version before."""
+        """Returns a new RecordFields that also covers `record`, the next older version."""
         ids, result = self._match(record.members), RecordFields()
         result.histories, result._by_number = dict(self.histories), dict(self._by_number)
         result._by_name, result._by_alias = dict(self._by_name), dict(self._by_alias)
@@ -168,7 +178,9 @@ class RecordFields:
 
 
 class _Reader(NamedTuple):
-    """A branch that can read older ones. The least of several readers is preferred."""
+    """A union branch that can read the values of older branches. Among candidates, the one that sorts lowest is
+    used.
+    """
 
     version: int
     rank: int
@@ -182,11 +194,13 @@ class UnionBranches:
     def __init__(self) -> None:
         self.own: dict[str, History] = {}
         self._version = 0
-        """It counts down from the newest version."""
+        """The position of this schema version, counting down from the newest."""
         self._readers: dict[tuple[str, ...], _Reader] = {}
 
     def add_older(self, union: FieldType) -> UnionBranches:
-        """Returns the branches of the version before."""
+        """Returns a new UnionBranches for `union`, the next older version, with each branch linked to the one that
+        reads it.
+        """
         branches, result = branches_of(union), UnionBranches()
         result.own = {label: History(each, self._find_reader(each, branches)) for label, each in branches.items()}
         result._version, result._readers = self._version - 1, dict(self._readers)

@@ -30,9 +30,9 @@ _QUOTING: Final = re.compile(r"to_json|json_quote|json_extract")
 
 class _Operand(NamedTuple):
     topics: set[str]
-    """The topics whose `_key` it is."""
+    """The topics whose `_key` column this operand comes from."""
     has_quotes: bool = False
-    """The query itself writes JSON's quotes."""
+    """Whether the operand itself includes JSON quotes, as a literal with `"` or a result of `to_json` does."""
 
 
 def describe_quoted_keys(db: duckdb.DuckDBPyConnection, nodes: list[Node], topics: Collection[str]) -> Iterator[str]:
@@ -58,7 +58,7 @@ class _Comparisons:
         self._topics = {each.lower(): each for each in topics}
 
     def find(self, node: Node) -> Iterator[list[_Operand]]:
-        """Yields the pairs that a node compares."""
+        """Yields the pairs of operands that a syntax tree node compares."""
         for name in ["_key"] if node.get("ref_type") == "NATURAL" else node.get("using_columns", ()):
             yield [
                 _Operand(self._topics_of(self._lineage.trace_column(node[side], name))) for side in ("left", "right")
@@ -78,7 +78,10 @@ class _Comparisons:
 
 
 def _find_compared(node: Node) -> Iterator[list[Node]]:
-    """Yields an expression with those that it is compared to. A search inside the key is right with quotes too."""
+    """Yields lists of an expression followed by the expressions that a syntax tree node compares it with.
+
+    Substring searches are left out, because they work on a key with quotes too.
+    """
     if node.get("setop_type") in ("EXCEPT", "INTERSECT") or node.get("setop_all") is False:
         yield from map(list, zip(*(each["select_list"] for each in selects_of(node)), strict=False))
     elif node.get("subquery_type") == "ANY":

@@ -14,7 +14,7 @@ from commands.sql.syntax import Node, calls, literal_of, operands
 from schemas.field_types import ELEMENT
 
 SUBSCRIPT: Final = "[n]"
-"""The step of `x[n]`, which counts from 0 in JSON and from 1 in a list."""
+"""The path step that stands for a subscript `x[n]`, which counts from 0 in JSON and from 1 in a list."""
 _EXTRACTING: Final = re.compile(r"(struct|list|array)_extract|map_extract_value|unnest")
 _READING_JSON: Final = re.compile(
     r"->>?|from_json.*|json_(extract.*|transform.*|keys|type|value|exists|contains|array_length|structure|each|tree)"
@@ -29,13 +29,15 @@ _JSON_STEP: Final = re.compile(r'"([^"]*)"|\[[^\]]*\]|([^$./\[]+)')
 
 class Access(NamedTuple):
     table: str
-    """In lower case."""
+    """The name of the table, in lower case."""
     steps: tuple[str, ...]
-    """The column, then names as the query spells them. SUBSCRIPT and ELEMENT stand for parts without a name."""
+    """The column, then the nested field names as the query spells them. SUBSCRIPT and ELEMENT stand for unnamed
+    parts.
+    """
     is_json: bool = False
-    """The query treats the value as JSON."""
+    """Whether the query treats the value as JSON."""
     is_cast: bool = False
-    """The query casts the value at the last step."""
+    """Whether the query casts the value at the end of the path."""
 
 
 class Lineage:
@@ -139,7 +141,9 @@ class Lineage:
         return found
 
     def _find_cte(self, table: Node) -> Node | None:
-        """Inside its own definition, a CTE does not hide the topic of its name."""
+        """Returns the CTE that a table reference names, or None. Inside the CTE's own definition, its name means the
+        topic.
+        """
         ancestors = [] if table["schema_name"] else list(self._ancestors(table))
         entries = (each for outer in ancestors for each in outer.get("cte_map", {}).get("map", ()))
         named = (each for each in entries if each["key"].lower() == table["table_name"].lower())

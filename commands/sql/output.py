@@ -21,7 +21,7 @@ from common.interrupts import cleanup_on_interrupt
 TABLE_ROWS_MAX: Final = 10_000
 FORMATS: Final = {".parquet": "parquet", ".csv": "csv", ".json": "json", ".jsonl": "json", ".ndjson": "json"}
 _FETCH_ROWS: Final = 64
-"""A row may have megabytes."""
+"""The number of result rows fetched at a time. It is small, because a row may have megabytes."""
 _NON_FINITE_WORDS: Final = ("NaN", "nan", "Inf", "inf")
 _STRING_OR_NON_FINITE: Final = re.compile(r'"(?:[^"\\]++|\\.)*+"|(-?)(nan|inf(?:inity)?)', re.IGNORECASE)
 _CELL: Final = re.compile(r'"((?:[^"]++|"")*+)"|([^,\n]+)')
@@ -48,7 +48,11 @@ def print_result(db: duckdb.DuckDBPyConnection, text: str, mode: OutputMode) -> 
 
 
 def write_result(db: duckdb.DuckDBPyConnection, text: str, file: Path, formulas: FormulaGuard, group_rows: int) -> None:
-    """An interrupted or failed query leaves an existing file as it was. DuckDB buffers a Parquet row group whole."""
+    """Writes a query's result to a Parquet, CSV or JSON file. An interrupted or failed query leaves an existing file
+    intact.
+
+    `group_rows` is the size of a Parquet row group, which DuckDB buffers whole.
+    """
     kind = FORMATS[file.suffix.lower()]
     partial, unescaped = file.with_name(f".{file.name}.partial"), file.with_name(f".{file.name}.unescaped")
 
@@ -89,7 +93,10 @@ def _copy(db: duckdb.DuckDBPyConnection, text: str, file: Path, options: str) ->
 
 
 def _write_json(db: duckdb.DuckDBPyConnection, text: str, output: TextIO) -> int:
-    """JSON has no NaN and no infinity, so they become strings, as in `consume --decode`. Returns the rows' number."""
+    """Writes a query's result as JSON lines, and returns the number of rows.
+
+    JSON has no NaN and no infinity, so they become strings, as in `consume --decode`.
+    """
     result, count = db.execute("select to_json(_result_row) from query(?) _result_row", [text]), 0
     while rows := result.fetchmany(_FETCH_ROWS):
         lines = "".join(f"{row[0]}\n" for row in rows)
@@ -104,7 +111,7 @@ def _quote_non_finite(found: re.Match[str]) -> str:
 
 
 def _guard_formulas(file: Path, formulas: FormulaGuard) -> Iterator[str]:
-    """Yields the rows of a CSV file that DuckDB has written."""
+    """Yields the rows of a CSV file that DuckDB has written, with spreadsheet formulas escaped or warned about."""
 
     def guard(found: re.Match[Any]) -> str:
         return f'"{formulas.check(found[1])}"' if found[2] is None else formulas.check(found[2])

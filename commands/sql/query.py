@@ -83,7 +83,7 @@ def run_query(options: argparse.Namespace) -> int:
 
 
 def _limit_memory(db: duckdb.DuckDBPyConnection, memory: str) -> int:
-    """Returns the limit in bytes."""
+    """Sets DuckDB's memory limit, and lowers its thread count to fit. Returns the limit in bytes."""
     try:
         db.execute("set memory_limit = ?", [memory])
         [(limit, threads)] = db.execute("select current_setting('memory_limit'), current_setting('threads')").fetchall()
@@ -115,7 +115,7 @@ class _Loader:
         return [table.name for table in self._tables if isinstance(table, TopicTable) and not table.count]
 
     def load(self) -> str:
-        """Returns the text of the query, whose names and types are valid."""
+        """Loads the topics and files that the query names, checks its names and types, and returns its text."""
         self._db.execute("set TimeZone = 'UTC'; set enable_progress_bar = false; create schema latest")
         self._db.execute(DEFINE_UNESCAPE)
         self._db.execute(DEFINE_UNQUOTE)
@@ -134,7 +134,10 @@ class _Loader:
         return query.text
 
     def _retry_with_untyped_unions(self, query: Query, context: Context, error: duckdb.Error) -> bool:
-        """Up to 0.6.0, unions were plain JSON. So a saved query may apply LIKE to a timestamp in one, for example."""
+        """Reloads the tables with unions as plain JSON after a type error, and returns whether the query is valid then.
+
+        Up to 0.6.0, unions were plain JSON. So a saved query may apply LIKE to a timestamp in one, for example.
+        """
         if not any(shape.has_json_form and shape.fields for table in self._tables for shape in table.shape.walk()):
             return False
         typed, self._tables, self._warnings = (self._tables, self._warnings), [], []

@@ -35,12 +35,16 @@ class _Field(NamedTuple):
 
 
 class Resolution:
-    """How one field of a writer's schema is read. Its members load late, because types may recurse."""
+    """Converts one field from the writer's schema to the newest one. Members are resolved lazily, as types may
+    recurse.
+    """
 
     def __init__(
         self, history: History, language: str, usage: FieldUsage, warnings: set[str], *, is_branch: bool = False
     ) -> None:
-        """`convert` adds to `warnings` when it meets a value about which other readers of Avro disagree."""
+        """Chooses the conversion for a field. `convert` adds to `warnings` when it meets a value that Avro readers
+        disagree on.
+        """
         self._history, self._language, self._warnings = history, language, warnings
         self.usage, self.path = usage, usage.path
         self.is_json = language == "JSON"
@@ -48,7 +52,7 @@ class Resolution:
         self.type = self._writer
         """The type of the converted value."""
         self.layout = None if is_branch or language != "AVRO" else self._find_layout()
-        """It is set if the field is an Avro union in some version."""
+        """The layout of the field's union, or None if the field is not an Avro union in any version."""
         self.convert: Convert = self._choose_conversion()
         if language == "AVRO" and not self.layout:
             self._warn_on_use(disagreements.of_logical_types(self._writer, self.reader, self.type, usage))
@@ -65,7 +69,9 @@ class Resolution:
 
     @cached_property
     def branches(self) -> dict[str, Branch]:
-        """By the writer's labels. The branches that only the newest version has follow, if they give columns."""
+        """The union's branches, by the writer's labels, followed by those only in the newest version if they add
+        columns.
+        """
         found = {label: self._branch(each) for label, each in self._history.branches.own.items()}
         if self.layout and (self.layout.is_struct or not self.path):
             known = {*found, *(each.resolution.reader.label for each in found.values())}
@@ -103,7 +109,10 @@ class Resolution:
         self.convert = convert_and_warn
 
     def _find_layout(self) -> UnionLayout | None:
-        """A query that names a branch needs it also in the versions after the union has lost its other branches."""
+        """Returns the union layout of an Avro field, or None if it needs none.
+
+        A query that names a branch needs the layout even in versions where the union has become a single type.
+        """
         is_union = self._history.is_ever_union
         if not is_union and (self._writer.kind is Kind.MAP or not self.usage.next_steps):
             return None

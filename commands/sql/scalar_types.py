@@ -16,11 +16,14 @@ _NULL_MARKER: Final = f"x in ({', '.join(quote(each, chr(39)) for each in NULL_M
 LAYOUT: Final = f"""case when {NUMERIC_TEXT} and not regexp_matches(x, '[.][0-9]+[.][0-9]{{4}}$')
     then regexp_replace(x, '[0-9]', '0', 'g') when {_NULL_MARKER} then null
     when regexp_matches(x, '^[0-9][0-9]?[-/.][0-9][0-9]?[-/.][0-9]{{4}}') then '{REGIONAL_DATE}' else '' end"""
-"""A number in a string with each digit as 0; REGIONAL_DATE; NULL for a word such as NA; and "" for any other string."""
+"""The SQL expression that classifies the string `x` by its layout.
+
+It gives a number with each digit as 0, REGIONAL_DATE, NULL for a null marker such as NA, or "" for any other string.
+"""
 _EXPONENT: Final = "coalesce(try_cast(regexp_extract(x, '[eE]([-+]?[0-9]+)$', 1) as int), 0)"
 _SCALE: Final = rf"(len(regexp_extract(x, '\.([0-9]*[1-9])', 1)) - {_EXPONENT})"
 _DIGITS: Final = f"(len(regexp_extract(x, '^-?0*([0-9]*)', 1)) + {_EXPONENT})"
-"""The digits before the point, as `_SCALE` has those after it."""
+"""The SQL expression for the number of digits before the decimal point in `x`. `_SCALE` counts those after it."""
 _DATE: Final = r"[0-9]{4}-[0-9]{2}-[0-9]{2}"
 _CLOCK: Final = r"[0-9]{2}:[0-9]{2}(:[0-9]{2}(\.[0-9]+)?)?"
 _TIME_FORMS: Final = {
@@ -40,7 +43,7 @@ _CELL_FORMS: Final = {
 
 
 def choose_number_type(types: set[str], path: FieldPath, counter: FieldCounter) -> str | None:
-    """Returns None if no type holds the numbers without rounding."""
+    """Returns the SQL type for a field's numbers, or None if no type holds them without rounding."""
     if types <= {SMALL, DOUBLE}:
         return DOUBLE if DOUBLE in types else BIGINT
     if types.isdisjoint((DOUBLE, HUGE)):
@@ -58,7 +61,9 @@ def choose_number_type(types: set[str], path: FieldPath, counter: FieldCounter) 
 
 
 def infer_text_type(path: FieldPath, counter: FieldCounter, *, is_cell: bool) -> str:
-    """Returns the type of a file's strings. Only forms that have one reading count, so `NO` and `007` stay text."""
+    """Returns the SQL type for a field of strings in a file. Only unambiguous forms count, so `NO` and `007` stay
+    text.
+    """
     forms = _CELL_FORMS if is_cell else _TIME_FORMS
     cases = " ".join(f"when regexp_full_match(x, '{form}') then '{name}'" for name, form in forms.items())
     is_plain_text = "not regexp_matches(x, '^ *[-+0-9tfTF]')"  # One cheap test settles most cells.
@@ -85,7 +90,10 @@ def has_regional_dates(layouts: Counter[str]) -> bool:
 
 
 def sorts_unlike_numbers(layouts: Counter[str]) -> bool:
-    """Takes the count of each LAYOUT. Positive numbers of one layout sort as their text does."""
+    """Whether a text column mostly holds numbers that would sort differently as text. `layouts` counts each LAYOUT.
+
+    Positive numbers that all have the same layout sort correctly.
+    """
     numbers = [each for each in layouts if each and each != REGIONAL_DATE]
     return (len(numbers) > 1 or any("-" in each for each in numbers)) and layouts[""] <= sum(
         map(layouts.__getitem__, numbers)
@@ -93,7 +101,9 @@ def sorts_unlike_numbers(layouts: Counter[str]) -> bool:
 
 
 def describe_misfit(type_: str) -> str | None:
-    """Returns the condition under which the text `x` does not survive a cast; None if it always does."""
+    """Returns the SQL condition under which casting the text `x` to `type_` fails or rounds, or None if it never
+    does.
+    """
     if type_ in (TEXT, "JSON"):
         return None
     failed = f"try_cast({cast_input('x', type_)} as {type_}) is null"
@@ -110,7 +120,9 @@ def describe_misfit(type_: str) -> str | None:
 
 
 def cast_input(text: str, type_: str) -> str:
-    """RFC 3339 allows `t` and `z`, and DuckDB does not."""
+    """Returns the SQL that prepares text for a cast. Times are upper-cased: RFC 3339 allows `t` and `z`, but DuckDB
+    does not.
+    """
     return f"upper({text})" if type_ in ("TIMESTAMPTZ", "TIMETZ") else text
 
 

@@ -17,7 +17,7 @@ from protocol.errors import DecodeError
 from protocol.ids import TopicPartition
 
 SAMPLE: Final = 20
-"""So many offsets of a partition are read even if none can match, so that the columns are known."""
+"""The number of offsets read from a partition even if none can match the query, so that the columns are known."""
 STALL_S: Final = 30.0
 
 
@@ -28,7 +28,10 @@ class Ranges(NamedTuple):
 
 
 def find_ranges(client: Client, topic: str, bounds: Bounds) -> Ranges:
-    """Timestamps need not rise, so an upper bound of the time ends no read."""
+    """Returns the offsets to read in each partition of a topic, given the query's bounds.
+
+    An upper bound on the time is not used, because timestamps can be out of order.
+    """
     low, high, every = bounds.low, bounds.high, list(leaders(client, [topic], "read"))
     partitions = [each for each in every if low["_partition"] <= each.partition <= high["_partition"]] or every[:1]
     first = offsets_at(client, partitions, EARLIEST)
@@ -56,7 +59,10 @@ def describe_open_transactions(offsets: Offsets) -> str:
 def scan(
     client: Client, ranges: dict[TopicPartition, range], on_progress: Callable[[float], None]
 ) -> Generator[FetchedRecords, None, None]:
-    """A partition that cannot be read whole is an error, because the result would be wrong without it."""
+    """Yields the committed records in the offset ranges.
+
+    Raises ClientError if a range cannot be read completely, because the query's result would be wrong.
+    """
     done = 0
     with RangeReader(client, FetchConfig(max_wait_ms=20, is_committed=True), STALL_S) as reader:
         for part in reader.read(ranges):

@@ -22,17 +22,17 @@ from commands.sql.usage import Usage
 from schemas.field_types import ELEMENT, FieldType, Kind
 
 FIELDS_MAX: Final = 500
-"""Of an object with more fields, only those that the query names are kept."""
+"""The most fields tracked per object. Beyond that, only fields that the query names are kept."""
 DEPTH_MAX: Final = 16
 _RECURSION_DEPTH: Final = 8
 
 SMALL: Final = "INT8"
-"""A BIGINT that a DOUBLE holds exactly."""
+"""The number type for integers that are small enough for a DOUBLE to hold exactly."""
 BIGINT: Final = "BIGINT"
 WIDE: Final = "DECIMAL(38,0)"
 DOUBLE: Final = "DOUBLE"
 HUGE: Final = "HUGE"
-"""A number that may have more than 38 digits."""
+"""The number type for values that may have more than 38 digits."""
 TEXT: Final = "VARCHAR"
 _INTEGERS: Final = {
     SMALL: Annotated[int, msgspec.Meta(ge=-(2**53), le=2**53)],
@@ -55,7 +55,10 @@ _TEXT_TYPES: Final = {
 
 
 class _Subscripts(Enum):
-    """How `x[n]` counts below a field. Nested unions and recursive records were JSON up to 0.6.0, so from 0."""
+    """Whether the subscript `x[n]` counts from 0 or from 1 below a field.
+
+    Nested unions and recursive records count from 0, because they were JSON up to 0.6.0.
+    """
 
     UNDECIDED = auto()
     FROM_ZERO = auto()
@@ -75,26 +78,28 @@ class Shape:
     element: Shape | None = None
     fields: dict[str, Shape] | None = None
     entry: Shape | None = None
-    """The values of a map."""
+    """The shape of the values, if the field is a map."""
     has_decimals: bool = False
-    """Some numbers are strings, which keep all digits."""
+    """Whether the field has decimals, which are stored as strings to keep all digits."""
     is_union: bool = False
-    """A schema allows several types, so none of them is odd."""
+    """Whether a schema allows several types for the field, so that none of them counts as an outlier."""
     has_json_form: bool = False
-    """It is a union or a recursive record, which a query may treat as plain JSON."""
+    """Whether the field is a union or a recursive record, which a query may treat as plain JSON."""
     is_open: bool = False
-    """A schema allows any object, so its fields are no fixed set."""
+    """Whether a schema allows any object here, so that there is no fixed set of fields."""
     is_cut: bool = False
-    """It has more fields than were kept."""
+    """Whether the object has more than FIELDS_MAX fields, so that some were not kept."""
     is_opaque: bool = False
-    """Its content is not inspected."""
+    """Whether the field's content is left uninspected, and stays JSON."""
     counts_from_zero: bool = False
-    """It is an array that stays JSON, because the query has a subscript for it."""
+    """Whether the field is an array that stays JSON, so that the query's subscripts for it count from 0."""
     has_unused_default: bool = False
-    """A JSON Schema has a default for it, which no reader applies."""
+    """Whether a JSON Schema has a default for the field. No reader applies such a default."""
 
     def get_field(self, name: str, usage: Usage, depth: int) -> Shape | None:
-        """Adds the field if it is new. Returns None if there is no room for it."""
+        """Returns the shape of a nested field, adding the field if it is new. Returns None if there are too many
+        fields.
+        """
         if self.fields is None:
             self.fields = {}
         if name not in self.fields:
@@ -139,7 +144,9 @@ def add_value(shape: Shape, value: object, usage: Usage, depth: int = 0) -> None
 def add_schema(
     shape: Shape, field_: Resolution, usage: Usage, depth: int = 0, subscripts: _Subscripts = _Subscripts.UNDECIDED
 ) -> bool:
-    """Returns whether the schema leaves types open, so that the values must be added too."""
+    """Adds a schema's types to the shape. Returns whether the schema leaves types open, so that values must be added
+    too.
+    """
     type_, kind = field_.type, field_.type.kind
     shape.has_unused_default |= field_.is_json and field_.reader.load_default is not None
     shape.is_union |= field_.reader.kind is Kind.UNION
@@ -225,7 +232,7 @@ def _is_untyped_map(type_: FieldType) -> bool:
 
 
 def _is_unnamed_recursion(field_: Resolution, usage: Usage, depth: int) -> bool:
-    """A recursive record is expanded only as far as the query names it. A name with dots always counts."""
+    """Whether the field is a recursive record that the query does not step into by name, and so is not expanded."""
     is_named = usage.spells_out(field_.path) and usage.steps_into(field_.path[-1]) and depth <= _RECURSION_DEPTH
     return field_.type.kind is Kind.RECORD and not is_named and _is_recursive(field_.type)
 

@@ -21,7 +21,9 @@ from commands.sql.syntax import quote
 CHUNK_ROWS: Final = 120_000
 CHUNK_BYTES_MAX: Final = 16 << 20
 _CHUNKS_IN_MEMORY: Final = 64
-"""A query holds several copies of a chunk in each of its threads."""
+"""The ratio of the memory limit to the largest chunk of rows. A query holds several copies of a chunk in each
+thread.
+"""
 _TEXT: Final = "coalesce(try(decode({0})), {0}::text)"
 _INTEGERS: Final = {
     "_partition": "_partition::int",
@@ -37,9 +39,9 @@ _STORED: Final = {
     "_headers": "decode(_headers)::json",
     "resolved": "decode(resolved)",
 }
-"""The value of each column in terms of the loaded integers and bytes."""
+"""The SQL expression that computes each stored column from the loaded integers and bytes."""
 FIELDS: Final = "if(is_object, coalesce(resolved, _value), null)"
-"""The JSON from which the columns of the fields are taken."""
+"""The SQL expression for the JSON object from which a row's field columns are extracted."""
 
 
 class Workspace(NamedTuple):
@@ -56,11 +58,13 @@ class RowStore:
         self._files: list[str] = []
         self._bytes = 0
         self.rows_per_chunk = CHUNK_ROWS
-        """So many of the largest rows fit into one file."""
+        """The number of rows that fit into one Parquet file, judging by the largest rows so far."""
         self._chunk: dict[str, list[Any]] = {name: [] for name in (*columns, "is_object", "resolved")}
 
     def add(self, columns: dict[str, list[Any]]) -> None:
-        """Takes a list for each column. Small rows stay in memory until `flush`."""
+        """Adds rows, given as a list of values for each column. They stay in memory until a chunk is full, or until
+        `flush`.
+        """
         count = len(columns["_value"])
         size = sum(sum(map(len, filter(None, items))) for name, items in columns.items() if name not in _INTEGERS)
         if size > self._chunk_bytes and count > 1:  # A compressed batch may hold many large records.

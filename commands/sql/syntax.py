@@ -21,12 +21,14 @@ Node: TypeAlias = dict[str, Any]
 _NO_LIMIT: Final = 2**62
 _DASHED_TABLE: Final = re.compile(r"\b(?:from|join|describe|summarize)\s+(?:latest\.)?([\w.]+-[\w.-]+)", re.IGNORECASE)
 _SIDES: Final = {"COMPARE_EQUAL": (True, True), "COMPARE_GREATERTHAN": (True, False), "COMPARE_LESSTHAN": (False, True)}
-"""Whether `column OPERATOR constant` gives a lower bound, and an upper one."""
+"""For each comparison operator, whether `column OPERATOR constant` gives a lower bound, and whether an upper bound."""
 
 
 @dataclass
 class Bounds:
-    """The lowest and highest values that can match, inclusive. Times are in milliseconds."""
+    """The lowest and highest partition, offset and time that can match a query, inclusive. Times are in
+    milliseconds.
+    """
 
     low: dict[str, int] = field(default_factory=lambda: {"_partition": 0, "_offset": 0, "_time": 0})
     high: dict[str, int] = field(default_factory=lambda: dict.fromkeys(("_partition", "_offset", "_time"), _NO_LIMIT))
@@ -85,7 +87,10 @@ class Query:
             yield (each["name"] or each["expression"].get("left", {}).get("column_names", [""])[0]).lower()
 
     def find_bounds(self, table: Node) -> Bounds:
-        """Uses the comparisons with constants that are joined by AND in the WHERE of a SELECT from this table alone."""
+        """Returns the bounds on partition, offset and time that the query's WHERE clause sets for a table.
+
+        Only comparisons with constants count, joined by AND, in a SELECT from this table alone.
+        """
         bounds = Bounds()
         select = next((each for each in self.nodes if each.get("from_table") is table), {})
         alias = (table["alias"] or table["table_name"]).lower()
@@ -101,7 +106,10 @@ class Query:
 
     @cached_property
     def has_plain_limit(self) -> bool:
-        """Whether any rows of one table will do: no order, groups, DISTINCT, windows, samples or `latest`."""
+        """Whether the query has a LIMIT that any rows of its only table can fill, so that reading may stop early.
+
+        This excludes ordering, grouping, DISTINCT, windows, samples and `latest`.
+        """
         select = self._root
         return (
             [each["type"] for each in select.get("modifiers", ())] == ["LIMIT_MODIFIER"]
@@ -128,7 +136,9 @@ class Query:
         return int(self._db.execute("select count(*) from query(?)", [text]).fetchall()[0][0])
 
     def _evaluate(self, expressions: list[Node], cast: str) -> list[int]:
-        """Returns nothing unless all expressions are constants."""
+        """Evaluates constant expressions to integers, using the SQL template `cast`. The list is empty if one is not
+        constant.
+        """
         if any(each.get("class") == "SUBQUERY" or each.get("function_name") == "random" for each in walk(expressions)):
             return []
         texts = [self._unparse({**self._parse("select 1"), "select_list": [each]}) for each in expressions]
@@ -154,7 +164,10 @@ class Query:
 
 
 def _find_comparisons(condition: Node | None) -> Iterator[tuple[Node, list[Node], list[Node]]]:
-    """Yields an expression, the values of which it is at least the smallest, and those it is at most the largest of."""
+    """Yields (expression, lows, highs) for each comparison that a WHERE condition requires.
+
+    The expression is at least the smallest of `lows`, and at most the largest of `highs`.
+    """
     if condition is None:
         return
     kind = condition["type"].removesuffix("OREQUALTO")

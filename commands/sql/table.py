@@ -32,7 +32,9 @@ class Table:
     def __init__(
         self, context: Context, name: str, origin: Origin, meta: list[str], hidden: Sequence[str] = ()
     ) -> None:
-        """`meta` has the columns of META that the view shows, and `hidden` those that are only stored."""
+        """Creates an empty table. `meta` has the columns of META that its view shows, and `hidden` those that are only
+        stored.
+        """
         self._context, self._origin, self._meta = context, origin, meta
         self.name = name
         self.shape = shapes.Shape(fields={})
@@ -43,7 +45,7 @@ class Table:
         self._source = ""
 
     def all_fit(self, values: list[Data]) -> bool:
-        """The fast path: JSON objects with known fields of known types."""
+        """Whether all values are JSON objects with only known fields and types, so that none needs inspecting."""
         try:
             return all(map(self._check, values))  # type: ignore[arg-type]  # None raises TypeError.
         except (ValueError, TypeError, RecursionError):

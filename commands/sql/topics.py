@@ -36,7 +36,7 @@ class TopicTable(Table):
         self._sources = {part: Source(topic, part) for part in ("key", "value")}
         self._versions: SchemaVersions | None = None
         self._resolutions: dict[tuple[SchemaId, str | None], tuple[Resolution, bool]] = {}
-        """For each schema and message, also whether it leaves types open."""
+        """The resolution for each schema id and Protobuf message, and whether that schema leaves types open."""
         self._disagreements: set[str] = set()
         self._undecoded: Counter[tuple[str, str]] = Counter()
         self._versions_error: ClientError | None = None
@@ -106,7 +106,9 @@ class TopicTable(Table):
             )
 
     def _count_missed_tombstones(self) -> int:
-        """Counts the keys that end with a tombstone, and still have a record for compaction."""
+        """Counts the keys whose last record is a tombstone, but which keep a record with other key bytes or another
+        partition.
+        """
         query = f"""select count(*) from (
             select 1 from (
                 select any_value(_key) k, arg_max(_value is null, _offset) is_deleted,
@@ -121,7 +123,9 @@ class TopicTable(Table):
         return int(self._context.workspace.db.execute(f"select count(*) from ({repeated})").fetchall()[0][0])
 
     def _read_value(self, value: Data, headers: Headers) -> tuple[Data, bool, Data]:
-        """Returns the text of `_value`, whether it is an object, and its resolved form if that differs."""
+        """Decodes a record's value. Returns its text, whether it is a JSON object, and its resolved form if that
+        differs.
+        """
         decoded = self._decode(value, headers, "value")
         if decoded is None:
             return value, self.inspect(value), None
@@ -157,7 +161,7 @@ class TopicTable(Table):
         return key if decoded is None else decoded.json
 
     def _decode(self, data: Data, headers: Headers, part: str) -> Decoded | None:
-        """Returns None if the data has no schema, or cannot be decoded."""
+        """Decodes a key or value by its schema. Returns None if it has no schema, or cannot be decoded."""
         found = self._decoder.decode(data, self._sources[part], headers)
         if not isinstance(found, SerializationError):
             return found
@@ -167,7 +171,7 @@ class TopicTable(Table):
 
 
 def _headers_json(headers: Headers) -> bytes | None:
-    """An object; a repeated name appears repeatedly."""
+    """Returns record headers as a JSON object, in which a name may repeat, or None if there are no headers."""
     pairs = (
         f"{json.dumps(name)}:{json.dumps(None if value is None else value.decode(errors='backslashreplace'))}"
         for name, value in headers

@@ -30,10 +30,14 @@ class UnionLayout:
         names_fields = Kind.RECORD in kinds and not may_name_elements
         self.is_struct = bool(self.branch_names or names_fields) and not usage.is_json
         self.hidden_fields = {name for each in self.branch_names for name in self._fields.get(each.lower(), ())} - steps
-        """A struct cannot have two names that differ only in letter case."""
+        """The record fields left out of the union's struct, because their names differ from a branch's only in letter
+        case.
+        """
 
     def keeps_label(self, value: object) -> bool:
-        """In JSON, an ambiguous value stays under its branch's name, unless that would hide a field from the query."""
+        """Whether an ambiguous JSON value stays nested under its branch's name. It does not if the query names one of
+        its fields.
+        """
         return not isinstance(value, dict) or self._steps.isdisjoint(value)
 
     def find_names(self, branches: History) -> list[str]:

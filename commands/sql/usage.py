@@ -19,30 +19,32 @@ _SORTING: Final = re.compile(
 )
 _MATCHING: Final = re.compile(r"!?~~[*~]?|.*like.*|regexp_.*|starts_with|ends_with|contains|lower|upper|len|length")
 _PASSING: Final = re.compile(r"unnest|first|last|any_value|list|ifnull|nullif|->|.*_extract|map_values")
-"""Functions whose result has the type of a column, or of a part of it."""
+"""Matches the SQL functions whose result has the type of a column, or of a part of it."""
 
 
 @dataclass
 class Usage:
     has_all: bool = False
-    """The query may use every column, as `*` does."""
+    """Whether the query may use every column, as `*` does."""
     names: set[str] = field(default_factory=set)
     whole: set[str] = field(default_factory=set)
-    """The last names of references: `city` in `customer.city`."""
+    """The names that end a column reference, such as `city` in `customer.city`."""
     prefixes: set[str] = field(default_factory=set)
-    """The other names of references: `customer`."""
+    """The names that come before a dot in a column reference, such as `customer` in `customer.city`."""
     steps: set[tuple[str, str]] = field(default_factory=set)
-    """The neighbours in references: `customer` and `city`."""
+    """The pairs of adjacent names in column references, such as (`customer`, `city`) in `customer.city`."""
     sorted: set[str] = field(default_factory=set)
     """Names whose values are sorted, or compared by size, without a cast. `*` stands for all."""
     matched: set[str] = field(default_factory=set)
     """Names whose values are compared for equality, or used as text, without a cast."""
     spellings: set[str] = field(default_factory=set)
-    """The names in the letter case of the query."""
+    """The column and field names in the letter case in which the query writes them."""
     accesses: set[Access] = field(default_factory=set)
     """The paths from columns to the nested fields that the query uses."""
     has_typed_unions: bool = True
-    """False for a query that is valid only if unions and recursive values are plain JSON."""
+    """Whether unions and recursive values get SQL types. False for a query that is valid only if they are plain
+    JSON.
+    """
 
     def uses(self, path: Sequence[str]) -> bool:
         """Tells whether the result may depend on a field such as `("customer", "city")`."""
@@ -51,7 +53,7 @@ class Usage:
         return self.has_all or self.spells_out(names[:end])
 
     def spells_out(self, path: Sequence[str]) -> bool:
-        """Tells whether references name each step of a path."""
+        """Whether the query's column references name each step of a field's path."""
         names = [each.lower() for each in path]
         return self.names.issuperset(names[:1]) and self.steps.issuperset(pairwise(names))
 
@@ -69,7 +71,7 @@ class FieldUsage(NamedTuple):
     accesses: set[Access]
     """The accesses that reach the field, each with its remaining steps."""
     path: tuple[str, ...] = ()
-    """The names of the fields that lead here."""
+    """The field names on the path from the record's value to this field."""
 
     @property
     def next_steps(self) -> set[str]:
@@ -77,7 +79,7 @@ class FieldUsage(NamedTuple):
 
     @property
     def is_json(self) -> bool:
-        """A cast counts too, because the text of a struct is not JSON."""
+        """Whether the query needs the field as JSON. A cast counts too, because the text of a struct is not JSON."""
         is_cast = any(each.is_cast and not each.steps for each in self.accesses)
         return is_cast or not self.query.has_typed_unions or any(each.is_json for each in self.accesses)
 
@@ -145,7 +147,9 @@ def _find_sorted(node: Node) -> Iterator[Node]:
 
 
 def _find_sources(expression: Node, aliases: dict[str, list[Node]]) -> Iterator[str]:
-    """Yields the names whose values an expression may pass on unchanged. It consumes `aliases`."""
+    """Yields the column names whose values an expression may pass on unchanged. Aliases that it follows leave
+    `aliases`.
+    """
     kind = expression["class"]
     if kind == "STAR":
         yield "*"

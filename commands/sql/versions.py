@@ -15,9 +15,9 @@ from schemas import InvalidValueError, Schema
 from schemas.field_types import FieldType
 
 VERSIONS_MAX: Final = 1000
-"""So many of a subject's newest versions are fetched."""
+"""The most versions of a subject that are considered, counting from the newest."""
 CANDIDATES_MAX: Final = 100
-"""So many of the following versions are searched for a compatible one."""
+"""The most later versions that are searched for one that is compatible with a given version."""
 _DELETED: Final = 0
 
 
@@ -33,7 +33,7 @@ class SchemaVersions:
         self._get_numbers = cache(self._fetch_numbers)
         self._get_schema = cache(self._fetch_schema)
         self._histories: dict[tuple[str, str | None], dict[int, History]] = {}
-        """By subject and Protobuf message, and then by version."""
+        """The cached type histories, by subject and Protobuf message, and then by version number."""
 
     def find_history(self, schema_id: SchemaId, message: str | None) -> History:
         """Returns the value's type, linked to each later version that is compatible with the one before.
@@ -66,7 +66,10 @@ class SchemaVersions:
         return None
 
     def _find_place(self, schema_id: SchemaId, schema: Schema) -> tuple[str, int]:
-        """Tries the three subject name strategies. A deleted version has no place, and counts as the oldest."""
+        """Returns the subject and version under which a schema is registered, trying the three subject name strategies.
+
+        A deleted schema gets version 0, and so counts as the oldest.
+        """
         places = dict(self._registry.places(schema_id, self._subject))
         subjects = (self._subject, f"{self._topic}-{schema.name}", str(schema.name))
         if subject := next((each for each in subjects if each in places), None):
@@ -86,7 +89,9 @@ class SchemaVersions:
 
 
 def _is_compatible(new: Schema, old: Schema) -> bool:
-    """JSON needs no schema to be read, so any later JSON Schema may describe it."""
+    """Whether either of two schemas can read the other's data. Any two JSON Schemas count, as JSON is readable without
+    one.
+    """
     if new.schema_type != old.schema_type:
         return False
     return new.schema_type == "JSON" or not new.incompatibilities(old) or not old.incompatibilities(new)

@@ -19,19 +19,23 @@ URL_KEY: Final = "barnabas.backup.url"
 
 
 class StoreState(NamedTuple):
-    """A store that cannot be read has the defaults, because an outage is no evidence."""
+    """The result of checking a backup's store. An unreadable store gets the defaults, because an outage proves
+    nothing.
+    """
 
     has_other_secret: bool = False
     later_urls: Sequence[str | None] = ()
-    """Where its marker leads, directly or through those of other stores."""
+    """The URLs to which the backup has moved, according to this store's marker and the markers that follow it."""
 
 
 class ReportedBackup(NamedTuple):
-    """The backup of a running node."""
+    """The backup URL and secret id that a running node reports."""
 
     url: str | None
     secret_id: str | None
-    """Empty without encryption. None if the node does not report it, as up to release 0.6.0."""
+    """The id of the backup secret. Empty without encryption, and None if the node does not report it, as up to
+    0.6.0.
+    """
 
     def matches(self, key: ClusterKey) -> bool:
         return self.url == key.backup_url and self.secret_id in (None, key.secret_id)
@@ -42,7 +46,11 @@ def read_reported(settings: Mapping[str, str]) -> ReportedBackup:
 
 
 def select_running(keys: Sequence[ClusterKey], running: Sequence[ReportedBackup]) -> list[ClusterKey]:
-    """Returns the keys whose backup some node has. The nodes differ while a change goes from one to the next."""
+    """Returns the cluster keys whose backup is used by some running node. Nodes can differ while a change is rolled
+    out.
+
+    If none matches, the newest key is returned with the running URL, or SetupError is raised if that is not enough.
+    """
     if matching := [key for key in keys if any(each.matches(key) for each in running)]:
         return matching
     newest = max(keys, key=lambda key: key.revision_of(BACKUP))

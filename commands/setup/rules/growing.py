@@ -35,11 +35,14 @@ _DELETING_KEYS: Final = ("log.retention.ms", "log.retention.bytes", "log.cleanup
 class Minimum(NamedTuple):
     value: int
     is_own: bool
-    """Whether the topic sets it, instead of inheriting the cluster's."""
+    """Whether the topic sets its own min.insync.replicas, instead of inheriting the cluster's."""
 
 
 def check_nodes(cluster: Membership, local_id: int | None) -> None:
-    """`local_id` is the node whose file this command can change."""
+    """Raises SetupError unless the cluster can grow: it needs a quorum and at least three nodes, all running.
+
+    `local_id` is the only node whose server.properties this command can change.
+    """
     if not cluster.votes.voters:
         raise SetupError("this cluster has no KRaft quorum: use `barnabas cluster reassign --replicas 3`")
     if down := [each.id for each in cluster.members.values() if not each.is_serving]:
@@ -107,7 +110,10 @@ def find_own_member(node: NodeSpec, cluster: Membership) -> Member:
 
 
 def check_same_retention(cluster: Membership) -> None:
-    """A new replica may become the leader, and its node's retention then applies to all replicas."""
+    """Raises SetupError if the nodes' retention settings differ.
+
+    A new replica may become the leader, and its node's retention then applies to all replicas.
+    """
     differences = find_differences({each.id: each.settings for each in cluster.serving})
     if deleting := [each for each in differences if each.key in _DELETING_KEYS]:
         described = "; ".join(str(Conflict(each.key, each.values)) for each in deleting)
@@ -125,7 +131,9 @@ def check_minimums(minimums: Mapping[str, Minimum], factors: Mapping[str, int]) 
 
 
 def check_space(moves: Moves, directories: Sequence[Directory]) -> None:
-    """Brokers that do not report their free space pass."""
+    """Raises SetupError if a broker lacks the disk space for its new replicas. Brokers that do not report space
+    pass.
+    """
     free: dict[int, int] = {}
     for directory in directories:
         if directory.usable_bytes is not None:
@@ -137,7 +145,9 @@ def check_space(moves: Moves, directories: Sequence[Directory]) -> None:
 
 
 def find_held_up(moves: Moves, minimums: Mapping[str, Minimum]) -> dict[str, int]:
-    """Returns the topics that would reject writes during the moves, with the minimum that avoids it."""
+    """Returns the topics that would reject writes during the moves, each with the min.insync.replicas that avoids
+    this.
+    """
     held_up: dict[str, int] = {}
     for (topic, _), move in moves.items():
         if topic in minimums and len(move.before) < held_up.get(topic, minimums[topic].value):

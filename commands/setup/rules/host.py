@@ -25,23 +25,23 @@ from storage.checkpoints import MetaProperties
 class HostState(Enum):
     EMPTY = auto()
     FOUNDING = auto()
-    """`init` has begun a cluster that has never run."""
+    """`init` has begun to set up a new cluster, which has never run."""
     INCOMPLETE = auto()
     """The host belongs to a cluster, and lacks its key or its server.properties."""
     WITHOUT_DATA = auto()
     RESTORING = auto()
-    """Its data is from an `init --restore` that has not ended."""
+    """The host's data comes from an `init --restore` that has not finished."""
     REPLACING_KEY = auto()
-    """The passwords are those of the next key already."""
+    """`replace-key` has changed the cluster's passwords, but has not finished installing the new key on this host."""
     SET_UP = auto()
 
 
 class Host(NamedTuple):
-    """The facts in a host's files."""
+    """Which of a node's files exist on a host. They determine its `HostState`."""
 
     has_key: bool = False
     node: NodeSpec | None = None
-    """The node of its server.properties."""
+    """The node that the host's server.properties describes, or None if the host is not set up."""
     has_data: bool = False
     has_founding_key: bool = False
     has_next_key: bool = False
@@ -67,7 +67,7 @@ class Host(NamedTuple):
 
 
 def require_node(installation: Installation, host: Host, address: str) -> NodeSpec:
-    """Returns the node for a repeated `init`, which never replaces a part that is missing."""
+    """Returns the host's node for a repeated `init`. Raises SetupError if its key, settings or data are missing."""
     if not host.has_key:
         lost = str(installation.key)
     elif host.node is None:
@@ -89,7 +89,7 @@ def require_node(installation: Installation, host: Host, address: str) -> NodeSp
 def check_data_of_new_cluster(
     state: HostState, node: NodeSpec, identity: MetaProperties | None, cluster_id: str
 ) -> None:
-    """The node's folder may have only the data that an interrupted `init` has put there."""
+    """Raises SetupError if a new cluster's data folder is already formatted, unless an interrupted `init` did that."""
     if identity is None or (state is HostState.FOUNDING and identity.cluster_id == cluster_id):
         return
     raise SetupError(
@@ -99,7 +99,7 @@ def check_data_of_new_cluster(
 
 
 def check_same_node(old: NodeSpec, new: NodeSpec) -> None:
-    """`old` has data, which other options would abandon."""
+    """Raises SetupError if options would change a node that already has data, because that would abandon the data."""
     if new != old:
         raise SetupError(
             f"this machine already has node {old.id}, at {old.host}:{old.ports.clients}, with its data in {old.data}. "
@@ -108,7 +108,7 @@ def check_same_node(old: NodeSpec, new: NodeSpec) -> None:
 
 
 def check_no_survivor(installation: Installation, state: HostState, formatted: Sequence[Path]) -> None:
-    """A restore replaces no data but its own."""
+    """Raises SetupError if a restore would replace existing node data, other than that of an unfinished restore."""
     if formatted and state is not HostState.RESTORING:
         raise SetupError(
             f"a node's data is in {', '.join(map(str, formatted))}, and may be newer than the backup. To restore "
@@ -122,7 +122,7 @@ def advise_moving_away(installation: Installation, folders: Sequence[Path]) -> s
 
 
 def check_cluster_is_lost(responding: Sequence[str]) -> None:
-    """`responding` are the addresses at which nodes of the cluster respond. A restore would split it."""
+    """Raises SetupError if nodes of the cluster are still `responding`, because a restore would split the cluster."""
     if responding:
         raise SetupError(
             f"a node of this cluster still runs at {responding[0]}. If the cluster works, add this machine with "

@@ -29,7 +29,10 @@ def check_own_data(node: NodeSpec, identity: MetaProperties, cluster_id: str) ->
 
 
 def check_id(node: NodeSpec, cluster: Membership, *, is_running: bool, has_data: bool) -> None:
-    """The flags describe the node on this host. Two machines must never have one id."""
+    """Raises SetupError if the node cannot join with its id, for example because another machine runs with that id.
+
+    `is_running` and `has_data` describe the node on this host.
+    """
     registered = cluster.members.get(node.id)
     is_this_node = is_running and (
         registered is None or registered.address == node.broker_address or not registered.is_serving
@@ -50,8 +53,11 @@ def check_id(node: NodeSpec, cluster: Membership, *, is_running: bool, has_data:
 def check_same_history(
     installation: Installation, folders: Sequence[Path], cluster: Membership, generation: str | None
 ) -> None:
-    """A restore keeps the cluster's id, but nodes from before it can never join. `generation` names the last restore in
-    the node's metadata; it is None if the node has no metadata yet."""
+    """Raises SetupError if the node's data is from before the cluster was restored.
+
+    A restore keeps the cluster's id, but nodes from before it can never join. `generation` identifies the last restore
+    in the node's metadata, and is None if the node has no metadata yet.
+    """
     generations = {each.settings.get(GENERATION, "") for each in cluster.serving}
     if generation is not None and generations - {"", generation}:
         raise SetupError(
@@ -63,8 +69,11 @@ def check_same_history(
 def check_remaining_disks(
     installation: Installation, node_id: int, folders: Sequence[Path], cluster: Membership
 ) -> None:
-    """`folders` have partitions, and the node has lost the metadata that would name their history. The cluster has
-    forgotten the node if it has been restored since."""
+    """Raises SetupError if a node that has lost its metadata has partitions in `folders`, but is unknown to the
+    cluster.
+
+    Such partitions are from before a restore of the cluster, or from before the node's removal.
+    """
     if folders and node_id not in cluster.members:
         raise SetupError(
             f"the cluster has no node {node_id}, so the partitions in {', '.join(map(str, folders))} are from before "
@@ -82,7 +91,10 @@ def check_same_network(node: NodeSpec, cluster: Membership) -> None:
 
 
 def check_settings_known(cluster: Membership, *, has_file: bool) -> None:
-    """With the default retention, the node could delete records that the cluster keeps."""
+    """Raises SetupError if neither a running node nor this host's file can supply the cluster's settings.
+
+    With the default retention, the node could delete records that the cluster keeps.
+    """
     if not cluster.serving and not has_file:
         raise SetupError("no node is currently serving clients, so the cluster's settings are unknown: run this again")
 
@@ -94,8 +106,11 @@ def needs_controller(node_id: int, cluster: Membership) -> bool:
 
 
 def needs_vote(node: NodeSpec, cluster: Membership, *, is_requested: bool) -> bool:
-    """Two voters tolerate no failure, so the second node gets its vote together with the third, from `grow`. A node
-    whose vote another has taken over does not take it back by itself."""
+    """Whether `join` should make the node a voter of the quorum.
+
+    Two voters tolerate no failure, so the second node gets its vote together with the third, from `grow`. A node whose
+    vote another has taken over does not take it back by itself.
+    """
     voters = cluster.votes.voters
     is_wanted = is_requested or node.id in voters or len(voters) < len(VOTER_IDS)
     return node.is_controller and len(voters) > 1 and is_wanted

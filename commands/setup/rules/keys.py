@@ -1,5 +1,7 @@
-"""Decides which cluster key a host takes. A key that was replaced may have leaked, so it returns only if
-the owner restores a backup that knows no later one."""
+"""Decides which cluster key a host uses.
+
+A replaced key may have leaked, so it is used again only if the owner restores a backup that knows no later key.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +27,10 @@ def check_same_cluster(installation: Installation, key: ClusterKey, own_id: str 
 
 
 def is_replaced_by(key: ClusterKey, other: ClusterKey) -> bool:
-    """A restore of an earlier backup can bring back a lower serial, or repeat one. Its revision is always newer."""
+    """Whether `other` has a newer CA than `key`.
+
+    Revisions decide if both keys have one, because a restore of an earlier backup can lower or repeat the serial.
+    """
     if key.revision_of(CA) and other.revision_of(CA) and key.ca_certificate != other.ca_certificate:
         return key.revision_of(CA) < other.revision_of(CA)
     return key.serial < other.serial
@@ -52,13 +57,19 @@ def check_not_outdated(installation: Installation, file: Path, key: ClusterKey, 
 
 
 def check_is_new(file: Path, key: ClusterKey) -> None:
-    """The host's present key passes, so that an interrupted `replace-key --key` can be repeated."""
+    """Raises SetupError if the key given to `replace-key --key` is a cluster's first key, and so not a replacement.
+
+    A replacement that the host already has passes, so that an interrupted command can be repeated.
+    """
     if key.serial == 1:
         raise SetupError(f"{file} is not a new key: copy it from the machine where `replace-key` ran first")
 
 
 def check_can_create_key(state: HostState) -> None:
-    """The first node with the new key has to start, because the passwords have changed by then."""
+    """Raises SetupError unless the host is fully set up, which creating a new cluster key requires.
+
+    The first node with the new key must be able to start, because the passwords have changed by then.
+    """
     if state is not HostState.SET_UP:
         raise SetupError(
             "this machine's node has no data, or its restore is incomplete: finish `barnabas join` or `barnabas init` "
@@ -67,7 +78,10 @@ def check_can_create_key(state: HostState) -> None:
 
 
 def check_all_can_encrypt(settings: Mapping[int, Mapping[str, str]]) -> None:
-    """`settings` are those that each node describes: all that its release knows, or none if it is down."""
+    """Raises SetupError if a node is down, or runs a release that cannot encrypt the backup.
+
+    `settings` has all the settings that each node reports, and is empty for a node that is down.
+    """
     if older := [node for node, each in settings.items() if each and SECRET_KEY not in each]:
         raise SetupError(
             f"node {some_of(older)} runs an older release, which cannot encrypt the backup: upgrade it first"
@@ -80,7 +94,10 @@ def check_all_can_encrypt(settings: Mapping[int, Mapping[str, str]]) -> None:
 
 
 def choose_restored_key(saved: ClusterKey, own: ClusterKey, backup_serial: int, unused: ClusterKey) -> ClusterKey:
-    """An outdated key may be the only one that was saved. It restores, but with the host's CA or an unused one."""
+    """Returns the cluster key for a restored cluster: `saved`, with another CA if its own has been replaced since.
+
+    An outdated key may be the only one that was saved. It can restore, but gets the CA of `own` or of `unused`.
+    """
     serial = max(backup_serial, own.serial)
     if serial <= saved.serial:
         return saved

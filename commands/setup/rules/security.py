@@ -28,7 +28,7 @@ _CERTIFICATE_KEYS: Final = (
     "ssl.principal.mapping.rules",
     "ssl.truststore.",
 )
-"""Nodes and the administrator log in with certificates."""
+"""The prefixes of the settings that affect certificate logins, which the nodes and the administrator use."""
 _PROTECTED_PREFIXES: Final = (
     authorizer.ALLOW_EVERYONE,
     authorizer.CLASS,
@@ -51,9 +51,10 @@ def is_node_file(names: Collection[str]) -> bool:
 
 
 def find_overriding_keys(settings: ClusterSettings, given: Mapping[str, str]) -> list[str]:
-    """Returns the given keys that would change the node's authorizer, logins or quorum.
+    """Returns the keys in `given` that would change the node's authorizer, logins or quorum.
 
-    `settings` are the node's without them. A value that is withheld there can come only from the given file.
+    `settings` are the node's settings before `given` applies. A value withheld there (None) can come only from `given`,
+    so supplying it is no change.
     """
     return [
         name

@@ -21,7 +21,7 @@ _SECURITY_PREFIXES: Final = ("ssl.", "sasl.", "allow.everyone.", "java.security.
 def adapt_settings(
     reported: ClusterSettings, generated: Mapping[str, str], listeners: Collection[str]
 ) -> dict[str, str | None]:
-    """Returns another node's settings as they would be on this one, which has these listeners and defaults."""
+    """Adapts the settings that another node has `reported` to this node's `listeners` and `generated` defaults."""
     settings = {
         name: value
         for name, value in select_cluster_settings(reported).items()
@@ -48,12 +48,15 @@ def build_new_file(generated: Mapping[str, str], carried: ClusterSettings) -> di
 
 
 def complete_old_file(present: Mapping[str, str], carried: ClusterSettings) -> dict[str, str | None]:
-    """For a file from before a restore. It keeps its values, unless they delete or risk more than the cluster's."""
+    """Merges a server.properties from before a restore with the cluster's settings.
+
+    The file keeps its values, unless they would delete or risk more data than the cluster's.
+    """
     return merge_settings({0: present, 1: carried})
 
 
 def select_common(nodes: Mapping[int, ClusterSettings]) -> dict[str, str | None]:
-    """Leaves out the keys that some node runs without, except those of retention and durability."""
+    """Returns the merged settings that all nodes have, plus those of retention and durability that any node has."""
     return {
         name: value
         for name, value in merge_settings(nodes).items()
@@ -62,7 +65,9 @@ def select_common(nodes: Mapping[int, ClusterSettings]) -> dict[str, str | None]
 
 
 def find_reserved(given: Collection[str], generated: Collection[str]) -> list[str]:
-    """Returns the keys that only the command sets. `--settings` may name the whole file of another node."""
+    """Returns the `given` keys that only the setup command may set. They occur if `--settings` is another node's whole
+    file.
+    """
     scopes = {name: _find_scope(name) for name in given}
     chosen = {CLUSTER_ID_KEY, *NODE_KEYS, *(["cordoned.log.dirs"] if is_node_file(given) else [])}
     return [
@@ -73,7 +78,10 @@ def find_reserved(given: Collection[str], generated: Collection[str]) -> list[st
 
 
 def apply_given(settings: ClusterSettings, given: Mapping[str, str]) -> dict[str, str]:
-    """Applies `--settings`, which must supply each withheld value. An empty secret or path means "do without it"."""
+    """Returns `settings` with the values of `--settings` applied. An empty secret or path removes that setting.
+
+    Raises SetupError if `given` does not supply a value that the cluster has withheld (None).
+    """
     replaced = {each for name in given for each in (name, *alternatives(name))}
     kept = {name: value for name, value in settings.items() if name not in replaced}
     if withheld := [name for name, value in kept.items() if value is None]:
