@@ -19,4 +19,7 @@ A setting passes through these steps:
 Unknown `KAFKA_...` variables and unknown keys in files are only logged: shells are full of such variables, and a file
 written for another version must still start. An unsupported security setting is an error, because a broker that
 silently skips authentication is worse than one that does not start.
+
+`variables.py`, `sasl_variables.py` and `log_variables.py` translate the variables of other Kafka images. Those without
+a prefix or with a path are handled in `ops/docker/files/opt/barnabas/docker/`.
 """

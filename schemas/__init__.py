@@ -3,6 +3,15 @@
 Start with `schema.py`. `parse` returns a `Schema`, which has a canonical text, checks compatibility with other schemas,
 and encodes and decodes values. `levels.py` checks a new schema against earlier ones. The package is pure: it opens no
 file and no connection. It imports a language and its libraries when a schema of that language is first parsed.
+
+Each language's folder has its rules in `compatibility.py`, and `limits.py` has the limits for all. Values are converted
+from and to JSON in `avro/encoder.py`, `decoder.py` and `unions.py`, and in `protobuf/from_json.py` and `to_json.py`.
+All front ends call them through `client/schemas/serde.py`, or `client/schemas/decoder.py` where a schema is optional.
+`tests/features/values` compares the results with stock clients.
+
+A schema's canonical form must stay identical to Confluent's, because registries that share a topic compare that text.
+Where clients cannot load it, only the response is corrected (`protobuf/enum_order.py`). `SCHEMA_EXAMPLES=5000` makes
+the tests in `tests/unit/schemas` generate that many random schemas.
 """
 
 from __future__ import annotations

@@ -1,7 +1,17 @@
 """Installs, upgrades and removes the package for servers, which `ops/release/package.py` builds.
 
-The target of a switch does the work: the new release upgrades, and the previous one goes back. Links and
-files change while the old node still runs, and then systemd restarts it. So no interruption leaves the node stopped.
+The package contains conda-forge's Python and the wheel, so that an upgrade of the distribution cannot break the node.
+Releases are installed side by side, and one link selects the current one.
+
+- micromamba builds the runtime, and `tar` unpacks it. The script before the archive is our own, because it must check
+  glibc and the free space first, and unpack on the file system of the installation.
+- The release that will run afterwards performs the switch: the new one upgrades, and the previous one rolls back. So a
+  rollback works even if the new release is broken. Only the new release knows what an older one cannot handle, so it
+  writes those checks into the rollback script (`downgrade_checks.py`).
+- Links and files change while the old node still runs, and then systemd restarts it. So an interruption never leaves
+  the node stopped.
+- An upgrade records which keys it changes in the files from `init`. A rollback undoes only those, and so keeps all
+  later edits.
 
 Other releases depend on the layout in `releases.py`, the fields of `rules.Upgrade`, and the command lines in `main.py`
 and `downgrade_checks.py`.

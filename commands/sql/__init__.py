@@ -1,1 +1,10 @@
-"""`barnabas sql`: DuckDB answers one SELECT about topics as they are now. Only this package imports DuckDB."""
+"""`barnabas sql`: DuckDB answers one SELECT about topics as they are now. Only this package imports DuckDB.
+
+These modules decide the type of a column:
+
+    history.py     matches fields across the versions of a schema
+    resolution.py  converts values to the newest version
+    unions.py      lays out unions, according to the uses that lineage.py finds in the query
+    shapes.py      collects the types that occur
+    columns.py     chooses a type, and warns where values differ from it
+"""

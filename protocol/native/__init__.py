@@ -3,6 +3,15 @@ sources begin at `module.c`.
 
 In a checkout the build may be stale or for another Python. The pure Python versions of its functions are used then, as
 they are without a compiler.
+
+Besides the message codec and the fast paths of produce and fetch, the extension has these parts:
+
+- Recovery, followers and the scrubber check runs of batches in C (`storage/batch_run.py`). `crc.c` computes their
+  checksums with the processor's instructions, or else with tables.
+- `marking.c` finds the live objects in short steps, so that a full run of Python's garbage collector does not stall the
+  event loop (`broker/environment/gc_marking.py`).
+- `sync_pool.c` syncs files on threads that never need the interpreter lock. Otherwise, a busy event loop would make
+  each synced write wait for that lock several times.
 """
 
 from __future__ import annotations

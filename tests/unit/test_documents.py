@@ -34,7 +34,16 @@ def test_the_table_of_broker_packages_has_the_order_of_the_import_contract() -> 
     assert folders() == [layer for layer in layers if layer != "__main__"]
 
 
-@pytest.mark.parametrize("document", ["ARCHITECTURE.md", "CONTRIBUTING.md", "ops/release/README.md"])
+@pytest.mark.parametrize(
+    "document",
+    [
+        "ARCHITECTURE.md",
+        "CONTRIBUTING.md",
+        "ops/release/README.md",
+        "tests/INVARIANTS.md",
+        "tests/faults/mutation/README.md",
+    ],
+)
 def test_files_that_a_document_names_are_there(document: str) -> None:
     text = (ROOT / document).read_text()
     names = {

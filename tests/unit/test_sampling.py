@@ -110,9 +110,7 @@ def test_without_the_option_all_tests_run(project):
 
 
 def test_make_test_runs_the_tests_of_each_guard_in_the_table_of_evidence():
-    table = (
-        (ROOT / "ARCHITECTURE.md").read_text().partition("\n## Evidence for destroying data")[2].partition("\n## ")[0]
-    )
+    table = (ROOT / "tests/faults/mutation/README.md").read_text()
     paths = {f"tests/unit/{each}" for each in re.findall(r"`([\w/]+/test_\w+\.py)`", table)}
     assert paths
     assert [each for each in paths if not each.startswith(GUARD_TESTS)] == []

@@ -3,4 +3,7 @@
 In each module, `collect_facts` queries the cluster and the pure `sentences` explains the facts. Details that only
 Barnabas nodes have come over HTTP (`node_pages.py`); without them, the explanation says what is missing. Start with
 `partition.py`.
+
+A new statement about a group belongs in `group_sentences.py`, with a scenario in
+`tests/unit/admin/diagnosis/test_group_truth.py`.
 """

@@ -13,4 +13,8 @@ kernel's accept queue, and `handshake_queue.py` decides who goes first.
 Fetched records in the page cache are sent with `sendfile`; `mincore` checks the cache first, so nothing waits for the
 disk. Other data is read with `preadv(RWF_NOWAIT)` or, if the file system or Python lacks that, on a thread of the log
 directory.
+
+`login_state.py`, `admission.py` and `closing.py` have the states of a connection. Backpressure comes from
+`request_window.py` and `reader.py` for one connection, from `request_memory.py` for the node, and from `overflow.py`
+while that memory is full. `broker/node/saturation.py` reports a lasting shortage.
 """

@@ -1,4 +1,4 @@
-"""The functions behind the table "Evidence for destroying data" in ARCHITECTURE.md, with their tests."""
+"""The functions behind the table of evidence for destroying data in README.md, with their tests."""
 
 
 def _of(module, *names):
