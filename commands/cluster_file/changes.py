@@ -33,7 +33,7 @@ class Change(NamedTuple):
 @dataclass
 class Plan:
     withholds: bool = False
-    """Whether changes that need a confirmation are left out."""
+    """Whether changes that need confirmation are left out of the plan's steps, and listed in `withheld` instead."""
     existed: frozenset[str] = frozenset()
     """The digests of the file's users, ACLs and schemas that have existed in the cluster before (`history.py`)."""
     missing: set[str] = field(default_factory=set)
@@ -52,7 +52,7 @@ class Plan:
     problems: list[str] = field(default_factory=list)
     """Messages about declarations that cannot be applied. No step may run if there are any."""
     lacks_brokers: bool = False
-    """Whether more brokers would solve a problem."""
+    """Whether one of the problems is that the cluster has too few brokers for a topic's replicas."""
 
     def add(self, change: Change) -> bool:
         """Records a change in the plan. Returns False if the change is withheld because it needs confirmation."""

@@ -273,7 +273,9 @@ def _filled(content: dict[str, Any]) -> dict[str, object]:
 
 class _Dumper(yaml.SafeDumper):
     def represent_text(self, text: str) -> yaml.ScalarNode:
-        """Only double quotes escape the characters that a terminal or a YAML parser would interpret."""
+        """Chooses the YAML style for a string: double quotes if it has control characters, since only they allow
+        escapes.
+        """
         style = None if text.isprintable() else "|" if text.replace("\n", "").isprintable() else '"'
         return self.represent_scalar("tag:yaml.org,2002:str", text, style)
 

@@ -90,4 +90,4 @@ class Applier(NamedTuple):
 
 
 class UnsettledError(ClientError):
-    """All steps succeeded, but the cluster does not match the file."""
+    """Raised when all steps of a plan have succeeded, but the cluster still does not match the cluster file."""

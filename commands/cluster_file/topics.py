@@ -49,14 +49,14 @@ _RELATED_KEYS: Final = (
     *(POLICY, "min.compaction.lag.ms", "max.compaction.lag.ms"),
     *(f"{stem}.{unit}" for stem in ("retention", "local.retention", "remote.copy.lag") for unit in ("ms", "bytes")),
 )
-"""Settings of a topic that the cluster validates against each other, whether they are its own or inherited."""
+"""The topic settings that the cluster validates against each other, whether a topic sets or inherits them."""
 
 Config = dict[str, Entry]
 Steps = list[Callable[[], object]]
 
 
 class BrokerUnavailableError(ClientError):
-    """A node could not pass a request on to another broker."""
+    """Raised when a node cannot forward a request to another broker."""
 
 
 def deletes_records(key: str, new: str, config: Config, new_policy: str) -> bool:
@@ -134,7 +134,7 @@ class TopicPlanner:
         self._running_brokers = running_brokers
         self._existing = {each.name: each for each in all_topics(client)}
         self._own_values: dict[str, Mapping[str, str]] = {}
-        """The settings that the plan gives to existing topics."""
+        """The settings that the plan will change on existing topics, by topic."""
         self._configs: dict[str, Config] = {}
 
     def plan(self) -> None:
@@ -232,7 +232,7 @@ class TopicPlanner:
     def _compare(
         self, kind: str, name: str, wanted: Mapping[str, str], config: Config, risk: Callable[[str], str | None]
     ) -> dict[str, str]:
-        """Records the changes of settings, and returns the values to set."""
+        """Adds the settings in `wanted` that differ from `config` to the plan, and returns the values to set."""
         values = {}
         for key, new in wanted.items():
             entry = config.get(key)

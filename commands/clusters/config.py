@@ -121,8 +121,10 @@ def _risks_for_internal_topic(kind: str, name: str, settings: dict[str, str]) ->
 
 
 def _check_keys(kind: str, keys: Iterable[str]) -> None:
-    """Raises UnknownNameError for a key that Apache Kafka does not have. The cluster itself would set any broker key,
-    since it may belong to a plug-in, and would remove any key."""
+    """Raises UnknownNameError for a config key that Apache Kafka does not have.
+
+    The cluster does not catch typos: it sets any broker key, which may belong to a plug-in, and it removes any key.
+    """
     known = known_keys(kind)
     for key in keys:
         if without_listener(key) not in known:

@@ -30,7 +30,9 @@ _Verify = ctypes.CFUNCTYPE(
 )
 _OnConfiguration = ctypes.CFUNCTYPE(c_int, c_void_p)
 _kept: Final[list[object]] = []
-"""Keeps the callbacks alive, since librdkafka may call them at any time."""
+"""The callbacks given to librdkafka. They are kept here, never garbage collected, since it may call them at any
+time.
+"""
 
 
 def java_trust_settings(library: ModuleType, trusted: Iterable[str]) -> dict[str, Any]:

@@ -29,7 +29,7 @@ from credentials.outgoing import PLAINTEXT, read_file
 
 TOLD_MAX: Final = 100
 _printed_warnings: Final[set[str]] = set()
-"""The messages that `warn` has printed, since it is called again for every attempt."""
+"""The messages that `warn` has already printed, so that librdkafka's retries do not repeat them."""
 
 _NOT_LET_IN: Final = re.compile(
     r"SASL authentication error: (?!Local: )|mechanism handshake failed: Broker: |certificate verify failed| alert "

@@ -48,7 +48,7 @@ class Target(NamedTuple):
     saved_as: str | None = None
     """If `config` is a saved connection, its description for messages, such as `profile staging`."""
     hint: str | None = None
-    """Why a saved connection does not apply. It is shown if the cluster cannot be reached."""
+    """A sentence that says why a saved connection was not used. It is shown if the cluster cannot be reached."""
 
     def bootstrap(self) -> str:
         servers = self.servers

@@ -33,7 +33,7 @@ class Bounds(NamedTuple):
     is_end_enough: bool = False
     """Whether a partition is done at the end of its log, regardless of the offset."""
     unstable: Collection[TopicPartition] = ()
-    """The partitions in which an open transaction hid offsets before the end from a read_committed consumer."""
+    """The partitions in which an open transaction keeps a read_committed consumer from reaching the end offset."""
     times: TimeRange | None = None
     find_later: Callable[[], Bounds] | None = None
     """Returns the bounds with the logs' end offsets. Set if `times` ends in the future, and called once that time has

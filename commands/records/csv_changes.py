@@ -33,7 +33,7 @@ class ChangeDetector:
         self._parser = CellParser(lambda _: (), ",", decimal_mark=".")
         self._warned: set[str] = set()
         self._common_fields: dict[int, tuple[FieldType | None, set[str]]] = {}
-        """For each schema, the fields that all its records have."""
+        """The names of the fields that occur in every record so far, for each schema."""
         self._has_tombstones = self._has_empty_values = False
 
     def check_record(

@@ -19,7 +19,7 @@ class SendWindow:
         self._limit_bytes = BYTES_MIN
         self._queued_bytes = 0
         self._sizes: deque[int] = deque()
-        """Partitions confirm their records in nearly this order."""
+        """The sizes of the queued records, oldest first. Deliveries are confirmed in nearly this order."""
         self.is_full = False
 
     def add(self, size: int) -> None:

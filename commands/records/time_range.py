@@ -57,7 +57,9 @@ class TimeRange:
         range.
         """
         self.incomplete: set[TopicPartition] = set()
-        """The partitions that have ended although their unread part may have records of the range."""
+        """The partitions whose reading has stopped, although their unread part may have more records in the time
+        range.
+        """
 
     def select(self, records: Records, log_end: int | None) -> tuple[Records, bool]:
         """Returns the records of the range, and whether their partition ends here."""

@@ -42,12 +42,14 @@ class Writer:
         self._is_refused = False
         self._has_written = False
         self._pending = 0
-        """The records without an outcome. librdkafka's own count includes queued events, such as connection errors."""
+        """The number of records without a delivery result. librdkafka's own count includes events such as connection
+        errors.
+        """
         self.window = SendWindow()
         self._topic = ""
         """The topic of the most recently written record."""
         self.stopped_by: int | None = None
-        """The signal that discarded the pending records."""
+        """The signal that made `flush` discard the pending records, if any."""
         self._settings = {_BATCH_BYTES: _DEFAULT_BATCH_BYTES, **settings, "error_cb": self._on_error}
         self._producer = self._create_producer()
 

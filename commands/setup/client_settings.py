@@ -74,7 +74,7 @@ class ClusterAccess(NamedTuple):
 class ClientFile(NamedTuple):
     purpose: str
     connection: Mapping[str, Any]
-    """The addresses, the login and the CA, which every run updates."""
+    """The file's connection settings: addresses, login and CA. Every run of `barnabas client` updates them."""
     defaults: Mapping[str, Any] = {}
     """Recommended settings, which the user may change or remove."""
     since_version: int = 1

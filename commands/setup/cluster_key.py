@@ -49,7 +49,7 @@ class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
     ca_certificate: bytes
     ca_private_key: bytes
     brokers: tuple[str, ...] = ()
-    """The addresses of the listeners between nodes, as last seen. A saved copy of the key may have outdated ones."""
+    """The last known addresses of the brokers' inter-node listeners. A saved copy of the key may have outdated ones."""
     controllers: tuple[str, ...] = ()
     backup_url: str | None = None
     backup_variables: dict[str, str] = {}

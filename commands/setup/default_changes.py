@@ -24,7 +24,7 @@ class DefaultChange(NamedTuple):
     reason: str
     """The reason for the new default, which the command's plan shows."""
     old: str | re.Pattern[str] | None = None
-    """The former default; a pattern if it differed between hosts; None if the key was not written."""
+    """The former default value. A pattern if it differed between hosts, and None if the key was not written."""
     is_for_new_files_only: bool = False
     """Whether existing files keep the old default, because the change could break an installation that works."""
 

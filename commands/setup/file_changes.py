@@ -21,7 +21,9 @@ from config.property_writer import set_properties
 _SHOWN_KEYS: Final = re.compile(
     r".*(servers|brokers|listeners|host|host\.name|port|url|factor|isr|roles|dirs|node\.id|client\.auth)"
 )
-"""The plan shows the values of these keys, of units, and of the broker's keys that are known not to be secret."""
+"""Matches the keys whose values the plan may show. It also shows those of units, and of broker keys that are not
+secret.
+"""
 _ADVICE: Final = "Keep this line. You may edit the others: commands change only the keys in their plan."
 
 
@@ -40,7 +42,7 @@ class FileFormat(NamedTuple):
     read: Callable[[Path], Mapping[str, Any]]
     edit: Callable[[str, Mapping[str, Any]], str]
     empty: str | None = None
-    """The text of a file without keys, if the format has no comments for a header."""
+    """The text of an empty file, for a format such as JSON that has no comments for a header."""
 
 
 def _read_json(file: Path) -> dict[str, Any]:

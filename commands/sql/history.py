@@ -59,7 +59,7 @@ class UnionNames(NamedTuple):
     labels: Spellings
     """The labels of the branches, both with and without their namespaces."""
     fields: Spellings
-    """The fields of the branches that are records."""
+    """The names of the fields in those of the union's branches that are records."""
 
 
 class History:
@@ -114,12 +114,14 @@ class History:
 
     @_summary
     def until_rename(self, later: History | None) -> History:
-        """This history without the versions in which the field has another name."""
+        """Returns this field's history, cut off before the first later version in which the field has another name."""
         return History(self.type, later if later and later.name == self.name else None, self.name)
 
 
 class RecordFields:
-    """The fields of a record in one version and all later ones. Each field has an id that survives its renames."""
+    """The fields of a record type in one schema version and all later ones. Each field has an id that survives
+    renames.
+    """
 
     def __init__(self) -> None:
         self.histories: dict[int, History] = {}
@@ -127,7 +129,7 @@ class RecordFields:
         first.
         """
         self.own: dict[int, History] = {}
-        """The fields of the oldest version."""
+        """The fields of the oldest of the versions covered, by id."""
         self.newest: dict[int, History] | None = None
         self._by_number: dict[int | None, int] = {}
         self._by_name: dict[str, int] = {}

@@ -73,7 +73,7 @@ class Shape:
     has_booleans: bool = False
     has_strings: bool = False
     string_types: set[str] = field(default_factory=set)
-    """The SQL types that schemas give the strings."""
+    """The SQL types, such as DATE, that schemas assign to the field's string values."""
     number_types: set[str] = field(default_factory=set)
     element: Shape | None = None
     fields: dict[str, Shape] | None = None

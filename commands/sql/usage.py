@@ -69,7 +69,7 @@ class FieldUsage(NamedTuple):
 
     query: Usage
     accesses: set[Access]
-    """The accesses that reach the field, each with its remaining steps."""
+    """The query's accesses that reach this field, each with the steps that remain below it."""
     path: tuple[str, ...] = ()
     """The field names on the path from the record's value to this field."""
 

@@ -26,7 +26,9 @@ _GAP: Final = "   "
 
 
 class _Widest:
-    """Stands for a column's widest cell while the header is laid out, and records the resulting width."""
+    """A placeholder for a column's widest cell while `rich` lays out the header. It records the width that the column
+    gets.
+    """
 
     def __init__(self, wanted: int) -> None:
         self.width = wanted

@@ -1,4 +1,4 @@
-"""`barnabas cluster add-controller`: makes a controller a voter, replacing the voter of its lost disk."""
+"""`barnabas cluster add-controller`: makes a controller a voter, replacing its old entry if it has lost its disk."""
 
 from __future__ import annotations
 

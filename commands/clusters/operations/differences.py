@@ -1,4 +1,4 @@
-"""`barnabas cluster differences`: prints the records in which replicas differ, one row for each side."""
+"""`barnabas cluster differences`: prints the records in which a partition's replicas differ, one row per version."""
 
 from __future__ import annotations
 

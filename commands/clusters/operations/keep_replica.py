@@ -1,4 +1,4 @@
-"""`barnabas cluster keep-replica`: keeps one side of replicas that differ, and lets the others copy it.
+"""`barnabas cluster keep-replica`: resolves replicas whose records differ, by keeping one and copying it to the others.
 
 `admin/replica_sides.py` plans each partition from the brokers' reports, so a repeated command continues.
 `replica_copies.py` carries the plans out.

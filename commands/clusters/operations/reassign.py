@@ -162,7 +162,7 @@ def _print_resume_hint(before: str = "") -> None:
 
 
 def _end_throttles(client: Client, attempts: Attempts, ended: Mapping[TopicPartition, Reassignment]) -> None:
-    """Removes the throttles of finished moves. `ended` may include moves that other tools started."""
+    """Removes the throttles of finished reassignments. `ended` may include reassignments that other tools started."""
     copies = {
         partition: ([broker for broker in each.replicas if broker not in each.adding], each.adding)
         for partition, each in ended.items()

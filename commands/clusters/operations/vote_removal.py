@@ -1,4 +1,4 @@
-"""Removes the votes of controllers that are being decommissioned."""
+"""Removes controllers that are being decommissioned from the voters of the quorum."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ class VoteRemoval:
         rejoins = {node: joins_automatically(client, node) for node in leaving & self.running_nodes}
         self._watched = {node for node, each in rejoins.items() if each is None}
         self.rejoining = {node for node, each in rejoins.items() if each}
-        """The running nodes whose votes can be removed only after they have stopped."""
+        """The running nodes with auto-join, which can be removed from the voters only after they have stopped."""
         self.removed = leaving - self.rejoining
 
     def explain(self, layout: Layout) -> None:
