@@ -168,7 +168,7 @@ class _Attempt:
 
 
 def _is_pipe(file: str) -> bool:
-    return os.path.exists(file) and Path(file).is_fifo()  # Only the first ignores a missing permission.
+    return os.path.exists(file) and Path(file).is_fifo()  # `is_fifo` alone raises without permission.
 
 
 def _registry(request: ApplyRequest) -> Registry:

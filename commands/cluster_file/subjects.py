@@ -42,7 +42,7 @@ class SubjectPlanner:
         self._referenced: set[Hashable] = set()
         self._first_levels: dict[str, str] = {}
         """The compatibility levels to set before any schema is registered, by subject."""
-        # One plan asks each of these once.
+        # Cached, so that one plan makes each registry request only once.
         self._find = cache(registry.look_up)
         self._versions_of = cache(partial(live_versions, registry))
         self._level_of = cache(registry.level)

@@ -1,5 +1,7 @@
 """Installs, upgrades and removes the package for servers, which `ops/release/package.py` builds.
 
+Start with `rules.py`, which decides the steps of an upgrade or a rollback, and `switch.py`, which runs them.
+
 The package contains conda-forge's Python and the wheel, so that an upgrade of the distribution cannot break the node.
 Releases are installed side by side, and one link selects the current one.
 

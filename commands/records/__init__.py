@@ -1,5 +1,7 @@
 """Moves records between a cluster and files or pipes: text formats, and the producers and consumers.
 
+Start with `read_loop.py` for `barnabas consume`, and with `writer.py` for `barnabas produce`.
+
 `csv_cells.py` reads a CSV cell, and `csv_changes.py` uses it to warn of values that an export and import would change.
 A format for binary keys and values is a row in `admin/formats.py`.
 """

@@ -1,5 +1,5 @@
 """The commands that set up a production cluster: `init`, `join`, `cluster grow`, `client`, `change-address`,
-`replace-key` and `service`.
+`replace-key` and `service`. Start with `init.py`, and then `node_setup.py`.
 
 They need no protocol of their own. The cluster key holds the CA, so each host issues its own certificates, writes plain
 Kafka files, and asks the cluster with Kafka's requests.

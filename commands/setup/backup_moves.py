@@ -90,7 +90,7 @@ def record_move(installation: Installation, key: ClusterKey, left: Sequence[Clus
     for old in left:
         try:
             _write_marker(installation, old, str(key.backup_url))
-        except SetupError as error:  # Its failure may be the reason for the move.
+        except SetupError as error:  # The old store's failure may be the reason for the move.
             warn(f"older copies of the key would restore the outdated backup, which cannot be marked as such: {error}")
     with open_raw_store(installation, key) as store:  # Last, because two URLs may name one store.
         store.delete([BACKUP_MOVED])

@@ -259,7 +259,7 @@ class NodeSetup:
         ):
             before = build(installation, old_node, old_key)
             changes += plan_file(file, before, build(installation, self.node, key), FOR_SERVICE, overrides)
-        # It comes after the passwords, so that a repeated command still sees that they have to change.
+        # The CA is written after the passwords, so that a repeated command still sees that they have to change.
         return changes + (plan_content(installation.ca, authority.pem, PUBLIC) if has_new_ca else [])
 
     def _write(self, keys: Sequence[FileChange], notice: Sequence[str], changes: Sequence[FileChange]) -> None:
@@ -326,7 +326,7 @@ class NodeSetup:
     def plan_start(self) -> None:
         """Plans to start the node, to restart it if needed, or to check that it is ready.
 
-        With three or more voters, a restart first waits until the node can stop without an outage.
+        If the quorum can do without the node, a restart first waits until the node can stop without an outage.
         """
         if not self.is_running:
             self.plan.add(f"Start node {self.node.id}", self.start_and_wait)

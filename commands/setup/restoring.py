@@ -51,7 +51,7 @@ def choose_source(
     known = [newest, *keys.candidates]
     named = [each for each in known if each.backup_url == url]
     if named and options.backup:
-        named.append(replace(named[0], backup_variables=newest.backup_variables))  # Its own may be revoked.
+        named.append(replace(named[0], backup_variables=newest.backup_variables))  # Old ones may be revoked.
     candidates = [apply_backup_options(newest.with_backup_of(each), options) for each in named or known]
     if secret is not None:
         candidates = [replace(each, backup_secret=secret.text) for each in candidates]

@@ -1,5 +1,7 @@
 """`barnabas sql`: DuckDB answers one SELECT about topics as they are now. Only this package imports DuckDB.
 
+Start with `query.py`, which runs the query. `topics.py` and `files.py` load the rows.
+
 These modules decide the type of a column:
 
     history.py     matches fields across the versions of a schema

@@ -70,7 +70,7 @@ def info_of(client: Client) -> Row:
 def _broker_row(client: Client, broker: Broker) -> Row:
     release = None
     if not broker.is_fenced:
-        with suppress(ClientError):  # It may have just gone.
+        with suppress(ClientError):  # The broker may have just stopped.
             release = release_of(describe_features(client, broker.broker_id).get(METADATA_VERSION), is_highest=True)
     return {
         "broker": broker.broker_id,
