@@ -15,10 +15,10 @@ from __future__ import annotations
 
 import logging
 from collections.abc import MutableMapping, Sequence
-from dataclasses import dataclass
 from typing import Final, TypeAlias
 
 from broker.environment.time_slicing import group_by, slices
+from broker.replication.follower.copy_progress import CopyProgress
 from broker.replication.follower.host import FollowerHost
 from broker.replication.follower.leader_connection import LeaderConnection
 from broker.replication.replica import Replica
@@ -39,18 +39,6 @@ limits the memory that expired producers use.
 PARTITIONS_PER_REQUEST: Final = 100
 
 _Result: TypeAlias = DescribeProducersResponse.PartitionResponse
-
-
-@dataclass(slots=True)
-class CopyProgress:
-    """Tracks when a follower must next compare one log's producers with its leader's."""
-
-    end_offset: int | None = None
-    """The log end offset at which the follower next asks the leader. None if no request is planned."""
-    producer_count: int = 0
-    """The number of producers that the log had after the last request to the leader."""
-    leader_epoch: int = -1
-    """The leader epoch of the follower's last append."""
 
 
 class CopiedProducers:

@@ -6,13 +6,13 @@ from collections.abc import Callable, MutableMapping
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from broker.metadata.registrations import Endpoint
+from broker.replication.follower.copy_progress import CopyProgress
 from broker.replication.follower.fetch_sizes import FetchSizes
 from broker.replication.replica import Replica
 from protocol.schema import Message
 from storage.producer_state import ProducerState
 
 if TYPE_CHECKING:
-    from broker.replication.follower.copied_producers import CopyProgress
     from broker.replication.follower.state_machine import FetchState
 
 

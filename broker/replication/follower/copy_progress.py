@@ -1,0 +1,17 @@
+"""The state that `copied_producers.py` keeps for each log. All fetchers of a broker share it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+
+@dataclass(slots=True)
+class CopyProgress:
+    """Tracks when a follower must next compare one log's producers with its leader's."""
+
+    end_offset: int | None = None
+    """The log end offset at which the follower next asks the leader. None if no request is planned."""
+    producer_count: int = 0
+    """The number of producers that the log had after the last request to the leader."""
+    leader_epoch: int = -1
+    """The leader epoch of the follower's last append."""
