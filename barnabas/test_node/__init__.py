@@ -3,8 +3,9 @@
     test - barnabas/testing (the user's process) == a pair of sockets == main.py - node -+- faults.py - clients
                                                                                          +- links.py - other nodes
 
-It is the product in a different environment: a hidden command starts it, files are never synced, and the event loop can
-partition it from other nodes. No key, variable or port of a normal node enables this code.
+A test node runs the normal broker code, with three differences: a hidden command starts it, it never syncs files, and
+its event loop can simulate network partitions between nodes. No configuration key, environment variable or port of a
+normal node enables this code.
 
 A reset (`node.py`) is a single metadata change: all topics are deleted, and with them all groups and transactions.
 Nothing restarts, and the port stays the same. When the socket pair closes or the parent process exits, the node deletes

@@ -5,10 +5,14 @@ node is partitioned from clients, requests and pending responses wait, like retr
 
 Other nodes and the test API use a separate listener without faults.
 
-Faults for one API take turns in the order of the calls, but a delayed request still fails or disconnects afterwards. In
-a cluster, each node counts `times` for itself. A request that is already delayed keeps its delay, and is dropped with
-its connection at the end of the test. A node that is paused or down gets its faults before `resume` or `start` returns;
-a waiting client may be served first.
+Several faults for one API are used up in the order in which the test added them. After its delay, a request can still
+be hit by a fault that fails it or disconnects it. In a cluster, each node counts a fault's `times` separately.
+
+Clearing the faults does not release a request that is already delayed. At the end of the test, its connection is
+closed.
+
+A node that is paused or down receives its faults before `resume` or `start` returns. It may serve a waiting client
+before the faults arrive.
 """
 
 from __future__ import annotations

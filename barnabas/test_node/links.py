@@ -129,7 +129,8 @@ class _Link(asyncio.BufferedProtocol):
 
 
 class _LinkTransport:
-    """The transport that a link's user holds. It delegates everything but writing and closing to the connection."""
+    """A wrapper of a connection's transport that sends writes and closes through a `_Link`, which holds them back
+    during a simulated network partition. All other calls go straight to the real transport."""
 
     def __init__(self, link: _Link, transport: Any) -> None:
         self._link = link

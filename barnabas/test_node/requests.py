@@ -192,7 +192,8 @@ def _committed_batches(batches: Sequence[RecordBatch]) -> list[RecordBatch]:
 
 
 def is_elsewhere(error_code: int, message: str | None = None) -> bool:
-    """Whether the request must go to another node. Raises ApiError for other errors."""
+    """Whether an error code means that the request must be sent to another node. Returns False if there is no error,
+    and raises ApiError for any other error."""
     if error_code and error_code not in _ELSEWHERE:
         raise ApiError(ErrorCode(error_code), message)
     return error_code != 0

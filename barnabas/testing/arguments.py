@@ -71,9 +71,8 @@ def setting_texts(config: Mapping[str, object] | None) -> dict[str, str]:
 
 
 def node_settings(config: Mapping[str, object] | None, apply: str | os.PathLike[str] | None) -> dict[str, str]:
-    """Returns the node's settings as text, including the file for `barnabas apply`. Its path is made absolute, because
-    a node runs in a folder of its own.
-    """
+    """Returns a test node's settings as text, including the setting that names the `apply` file. The file's path is
+    made absolute, because the node has a different working directory."""
     settings = setting_texts(config)
     file = apply or settings.get(_APPLY_FILE)
     return {**settings, _APPLY_FILE: os.path.abspath(file)} if file else settings

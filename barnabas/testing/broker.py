@@ -41,7 +41,8 @@ class Broker(Helpers):
         self._cluster: Members | None = None
         self._was_ended = False
         self._keeps_address = False
-        """Whether `stop` leaves the ports reserved, because session-scoped fixtures have stored the address."""
+        """Whether `stop` keeps the broker's ports reserved, so that the address stays valid for session-scoped fixtures
+        that have stored it."""
 
     def start(self) -> Self:
         """Starts the broker, or restarts it after `kill`, and returns it once it is ready."""
@@ -80,8 +81,8 @@ class Broker(Helpers):
         self._member.process.resume()
 
     def reset(self) -> None:
-        """Removes all topics, groups, transactions and faults, and applies the file of `apply` again. Starts the broker
-        if it is not running."""
+        """Removes all topics, groups, transactions and faults, and applies the `apply` file again, if the broker was
+        given one. Starts the broker if it is not running."""
         if self._cluster is None:
             self._was_ended = False
             self.start()
@@ -105,8 +106,10 @@ class Broker(Helpers):
         self.start()
 
     def _end_test(self) -> None:
-        """Removes all faults after a test, or resets a broker that is down or paused. Fixtures of a wider scope need a
-        working broker before the next reset.
+        """Cleans up after a test: removes all faults, or resets the broker if it is down or paused.
+
+        This cannot wait for the next test's reset, because module- and session-scoped fixtures may use the broker
+        first.
         """
         with suppress(BrokerError, OSError):  # The next reset tries again, and reports it.
             if self._running:

@@ -5,7 +5,7 @@ methods that wait for clients (`wait_for_records`, `wait_until_consumed`) have a
 
 Like consumers, `records` and `lag` see only replicated records. They wait up to a second for those written with
 `acks=1`. `wait_until_consumed` does not return while the topic has unreplicated records. Reads also wait for a new
-leader, or for a commit that is on its way, and raise `BrokerError` after 15 seconds. The variable
+leader, or for a transaction commit to complete, and raise `BrokerError` after 15 seconds. The variable
 BARNABAS_TEST_TIMEOUT_FACTOR multiplies these times, and every `timeout`.
 """
 
@@ -86,10 +86,10 @@ class Helpers(ABC):
 
     @check_arguments
     def decode(self, data: bytes | Record | None, *, key: bool = False) -> Any:
-        """Decodes a record's value, or with `key` its key, into JSON-like objects. None stays None.
+        """Decodes a record's value into JSON-like Python objects, or its key if `key` is set. Returns None for a null.
 
-        The bytes alone suffice unless a header names their schema: `decode(record.value)`. Raises BrokerError if the
-        schema is not in this registry.
+        `data` may also be plain bytes, as in `decode(record.value)`. Pass the whole record if its schema is named in a
+        header. Raises BrokerError if the schema is not in this broker's registry.
         """
         content = (data.key if key else data.value) if isinstance(data, Record) else data
         if content is None:

@@ -119,9 +119,8 @@ class Read(LeaderRequest):
 
 @dataclass
 class Committing(LeaderRequest):
-    """Requests the transactional ids whose commit this node has decided, but whose markers `written_topic` may still
-    lack.
-    """
+    """Requests the transactional ids that this node has decided to commit, but whose commit markers may not be in
+    `written_topic` yet."""
 
     written_topic: str
 
@@ -153,9 +152,8 @@ class Encode:
 
 @dataclass
 class Committed(LeaderRequest):
-    """Requests a group's committed offsets as (topic, partition, offset). The list is empty unless the group is stored
-    in one of the request's partitions of `__consumer_offsets`.
-    """
+    """Requests a group's committed offsets as (topic, partition, offset). The request names partitions of
+    `__consumer_offsets`, and the list is empty if none of them stores the group."""
 
     group: str
 

@@ -37,7 +37,8 @@ def kafka_config() -> Mapping[str, str]:
 
 @pytest.fixture(scope="session")
 def kafka_apply(pytestconfig: pytest.Config) -> Path | None:
-    """A file for `barnabas apply`, whose content each test finds. Set the option kafka_apply, or override this."""
+    """The file that `barnabas apply` applies to the broker before each test. To choose one, set the pytest option
+    kafka_apply, or override this fixture."""
     file = pytestconfig.getini("kafka_apply")
     return (pytestconfig.inipath.parent if pytestconfig.inipath else pytestconfig.rootpath) / file if file else None
 

@@ -1,7 +1,7 @@
 """Reserves free loopback ports for a node, even while it is down.
 
-An ephemeral port is safe only while a socket is bound to it. So one stays bound here without listening: Linux then lets
-the node bind the same port and listen, and assigns it to no other process.
+The kernel may give an ephemeral port to another process as soon as no socket is bound to it. So this module keeps a
+socket bound to the port, without listening. Linux still lets the node bind that port and listen on it.
 
 Other systems cannot bind an address twice. There the port is chosen outside the ephemeral range, and the UDP port of
 the same number is bound as a marker for other test runs.

@@ -1,14 +1,14 @@
 """Starts, queries and stops the process of one test node.
 
 The node has its own process, so that blocking clients work and this project's packages, with names such as `config`,
-never collide with the user's. It is controlled over an inherited socket pair (`channel.py`). When the other end closes
-for any reason, it removes its files and exits.
+never collide with the user's. It is controlled over an inherited socket pair (`channel.py`). When the test's end of the
+pair closes for any reason, the node removes its files and exits.
 
-It has its own process group, because Ctrl-C is meant for the tests, but shares their session: if they die while it is
-paused, the kernel resumes it and it notices.
+The node has its own process group, so that Ctrl-C reaches only the tests. It stays in the test process's session, so
+that the kernel resumes a paused node when the test process dies, and the node can exit.
 
-Forked test processes can query, pause and kill the same node. Only the process that started it stops it, because
-fixtures are also finalized in children.
+Forked test processes can query, pause and kill the same node. Only the process that started the node stops it, because
+pytest also tears down fixtures in forked children.
 """
 
 from __future__ import annotations
@@ -200,10 +200,8 @@ class NodeProcess:
             shutil.rmtree(self.directory, ignore_errors=True)
 
     def _end(self) -> int | None:
-        """Closes the channel, which makes the process exit, and waits for that.
-
-        A forked process only closes its own copies.
-        """
+        """Closes the control channel, which makes the node exit, and returns the node's exit code. In a forked test
+        process, it only closes that process's copy of the channel, and returns None."""
         ours, self._channel = self._channel, None
         process, self._process = self._process, None
         if ours is not None:
