@@ -32,9 +32,10 @@ def advising_for(
     *,
     is_default_node: bool = False,
 ) -> Iterator[None]:
-    """Makes `command` include these connection options within the block.
+    """Makes the commands that messages suggest include these connection options, for the duration of a `with` block.
 
-    `saved_as` describes `command_config` if that is a profile or the administrator's file, which need no option.
+    If `command_config` is a saved profile or the administrator's file, `saved_as` describes it. Suggested commands then
+    need no option to name that file.
     """
     _given.append(_ConnectionOptions(bootstrap, command_config, profile, saved_as, is_default_node))
     try:

@@ -128,7 +128,8 @@ class CallScheduler:
     def run(self, functions: Sequence[Callable[[], T]], send_all: Callable[[], None]) -> Iterator[T]:
         """Runs the functions in rounds, and returns an iterator of their results.
 
-        `send_all` sends the queued requests after each round. After an error, no further call begins.
+        `send_all` is called after each round to send the queued requests. Once a function has failed, no further
+        function is started.
         """
         unstarted = deque(functions)
         calls: list[Call[T]] = []

@@ -1,7 +1,8 @@
-"""Finds each broker's host on the listener between brokers, for `common/machines.py`.
+"""Finds each broker's host on the inter-broker listener, for `common/machines.py`.
 
-Metadata has only the addresses of the client's own listener. A broker reports the hosts of all. Apache Kafka and
-older releases do not, so each running broker's settings are read instead.
+A Metadata response has only the addresses of the listener that the client uses. A Barnabas broker reports the
+inter-broker hosts of all brokers. With Apache Kafka and older releases, each running broker's settings are read
+instead.
 """
 
 from __future__ import annotations
@@ -40,10 +41,10 @@ def read_inter_broker_host(settings: Mapping[str, str | None], listed: Address) 
 
 
 def complete_hosts(listed: Mapping[int, str], reported: Mapping[int, str | None]) -> dict[int, str | None]:
-    """Returns each broker's inter-broker host, or None if unknown.
+    """Returns each broker's inter-broker host, or None if it is unknown.
 
-    A broker that reports none gets its host from the metadata, unless another broker shows that the two kinds of host
-    differ.
+    `reported` has the known inter-broker hosts, and `listed` the hosts in the client's metadata. If the two agree
+    wherever both are known, the missing hosts are taken from `listed`.
     """
     are_same = all(host in (None, listed[broker]) for broker, host in reported.items())
     return {broker: host if are_same else reported.get(broker) for broker, host in listed.items()}

@@ -43,7 +43,9 @@ def describe_configs(
 ) -> dict[Resource, list[Entry]]:
     """Returns all or some settings of each resource. Brokers must be described one at a time.
 
-    A topic inherits the defaults of the broker `to`. `skips_deleted` omits unknown topics instead of failing."""
+    For topics, the request goes to the broker `to`, and shows that broker's defaults. `skips_deleted` omits unknown
+    topics instead of failing.
+    """
     if not resources:
         return {}
     owner = _owner(resources[0], to)

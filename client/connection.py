@@ -1,9 +1,9 @@
 """A blocking connection to one node. It negotiates API versions on opening, and gets responses in request order.
 
-Every step has a deadline and raises TimeoutError after it. The owner may let deadlines move while bytes advance.
-After any error the connection is unusable, because responses can no longer be matched to requests. It authenticates
-again before its SASL session expires (KIP-368), and notes how long the node throttles it (KIP-219). Counterpart:
-NetworkClient, for one node.
+Every step has a deadline and raises TimeoutError after it. The owner can choose to have deadlines extended as long as
+data is being transferred. After any error the connection is unusable, because responses can no longer be matched to
+requests. The connection authenticates again before its SASL session expires (KIP-368), and notes how long the node
+throttles it (KIP-219). Counterpart: NetworkClient, for one node.
 """
 
 from __future__ import annotations
@@ -89,7 +89,8 @@ class Connection:
         """Connects to a node, negotiates API versions, and logs in.
 
         `current_security` returns the credentials for a re-authentication, if they can change. A `connected` socket is
-        used instead of the address. With `login_until`, each completed step extends `until`, up to that time.
+        used instead of the address. `until` is the deadline. If `login_until` is given, each completed step extends the
+        deadline, but never beyond `login_until`.
         """
         self._current_security = current_security or (lambda: security)
         self._session_due_s = math.inf
@@ -195,7 +196,8 @@ class Connection:
         return max(self._received_s + self._throttle_s - self._clock(), 0.0) if self._throttle_s else 0.0
 
     def is_ready(self) -> bool:
-        """Returns whether a small request can be sent without a wait or another request before it."""
+        """Whether a small request can be sent at once: the connection is open, not throttled, and not due for
+        re-authentication."""
         return self._clock() + IDLE_S < self._session_due_s and not (self.throttled_s() or self.was_closed_while_idle())
 
     def was_closed_while_idle(self) -> bool:

@@ -1,10 +1,10 @@
 """Finds out whether a list of groups or transactions is complete.
 
-Each broker lists what it coordinates. No broker reports an error for a partition of the internal topic that has no
-leader, so its groups or transactions seem not to exist. Apache Kafka's admin client has no such check.
+Each broker lists the groups or transactions that it coordinates. If a partition of the internal topic has no leader, no
+broker lists its groups or transactions, and no broker reports an error. Apache Kafka's admin client has no such check.
 
-Commands that need the whole list, such as `group export`, wait for the leader, and then fail. The check works only if
-the user may describe the internal topic.
+Commands that need the whole list, such as `group export`, wait for the partition to get a leader, and fail if it gets
+none. The check works only if the user may describe the internal topic.
 """
 
 from __future__ import annotations
@@ -27,10 +27,10 @@ def offline_coordinators(client: Client, topic: str) -> list[str]:
 
 
 def list_completely(client: Client, topic: str, list_all: Callable[[], T]) -> T:
-    """Calls `list_all`, and retries until every partition of the internal topic had the same live leader throughout, so
-    that the list is complete.
+    """Returns the result of `list_all`, a list of groups or transactions, once it is known to be complete.
 
-    Raises UnreachableError.
+    It retries unless every partition of the internal topic `topic` had the same live leader before and after the call.
+    Raises UnreachableError on timeout.
     """
 
     def attempt() -> T:

@@ -60,8 +60,8 @@ class RefusedError(ClientError):
         group: str | None = None,
         transactional_id: str | None = None,
     ) -> None:
-        """`operation` is the required permission, as `barnabas acl` spells it. The names are the request's resources;
-        the code says which of them was denied."""
+        """`operation` is the required permission, as `barnabas acl` spells it. `topic`, `group` and `transactional_id`
+        name the request's resources, and the error code tells which of them was denied."""
         self.code = code
         kind, name = {
             int(ErrorCode.TOPIC_AUTHORIZATION_FAILED): ("topic", topic),
@@ -148,5 +148,5 @@ _PASSING: Final = frozenset(
         ErrorCode.CONCURRENT_TRANSACTIONS,
     }
 )
-"""The retriable errors, without those that Kafka's admin client reports at once, such as REQUEST_TIMED_OUT and
-UNKNOWN_TOPIC_OR_PARTITION."""
+"""The error codes that this client retries. Like Kafka's admin client, it does not retry some codes that the protocol
+marks as retriable, such as REQUEST_TIMED_OUT and UNKNOWN_TOPIC_OR_PARTITION."""

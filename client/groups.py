@@ -140,7 +140,7 @@ class Position(NamedTuple):
     leader_epoch: int
     metadata: str = ""
     lag: int | None = None
-    """The number of records that a share group has left, where its coordinator reports it."""
+    """The number of records that a share group still has to process in the partition, if its coordinator reports it."""
 
 
 def list_groups(client: Client, states: Collection[str] = (), types: Collection[str] = ()) -> list[Listing]:

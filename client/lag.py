@@ -109,6 +109,6 @@ def _with_sharers(reach: Sequence[PartitionLag], members: Sequence[Member]) -> l
 
 
 def partitions_of(client: Client, group: Group, known: Collection[TopicPartition]) -> dict[TopicPartition, int | None]:
-    """Returns all partitions, with their leaders, of a group's topics: those of the `known` partitions, and those in
-    its members' assignments, target assignments and subscriptions."""
+    """Returns the leader of every partition of a group's topics. These are the topics of the `known` partitions, and
+    the topics that the members subscribe to, are assigned, or are about to be assigned."""
     return leaders(client, {each.topic for each in known}.union(*(member.topics for member in group.members)))

@@ -31,10 +31,8 @@ class LeaderEpochs:
         return NO_EPOCH if known is None else known[1]
 
     def update_leader(self, partition: TopicPartition, topic_id: Uuid, epoch: int) -> bool:
-        """Records a partition's leader epoch from the metadata.
-
-        Returns False if that metadata is older than an earlier response. A recreated topic's epochs begin again.
-        """
+        """Records a partition's leader epoch from a Metadata response. Returns False, and ignores the epoch, if a newer
+        one is already known. If the topic id has changed, the topic was recreated, and its old epochs are forgotten."""
         known_id, known_epoch = self._leaders.get(partition, (topic_id, NO_EPOCH))
         if known_id != topic_id:
             self.seek(partition, NO_EPOCH)
@@ -49,7 +47,8 @@ class LeaderEpochs:
         self._validated.pop(partition, None)
 
     def advance(self, partition: TopicPartition, epoch: int) -> None:
-        """Records the leader epoch of a position that the current leader has served, and so confirmed."""
+        """Records the leader epoch of a partition's position after records were read. The position needs no validation,
+        because the current leader has served those records."""
         self._positions[partition], self._validated[partition] = epoch, self.of_leader(partition)
 
     def needs_validation(self, partition: TopicPartition) -> bool:

@@ -55,8 +55,8 @@ def describe_log_dirs(
 def leader_sizes(
     client: Client, leaders: Mapping[TopicPartition, int | None], *, asks_for_all: bool = False
 ) -> dict[TopicPartition, int]:
-    """Returns each partition's size on its leader, where reported. With `asks_for_all`, the request is short and the
-    response covers all partitions."""
+    """Returns each partition's size on its leader, where reported. With `asks_for_all`, the brokers are asked for all
+    their partitions, which keeps the request small."""
     brokers = sorted({leader for leader in leaders.values() if leader is not None})
     found, _ = describe_log_dirs(client, brokers, None if asks_for_all else leaders.keys())
     return {

@@ -1,6 +1,6 @@
 """One member of a classic group, with any protocol. Counterpart: AbstractCoordinator; KIP-345.
 
-A static member takes the place of a predecessor with its instance id at once, even if that one was killed.
+A static member immediately replaces an earlier member with the same instance id, even if the earlier member was killed.
 Each method is one attempt, and raises ClientError. The caller decides when to try again.
 """
 
@@ -56,7 +56,8 @@ class Membership:
         """The member id, which is empty while the coordinator does not know this member."""
 
     def others(self) -> list[bytes]:
-        """Returns the metadata of the members with another instance id. It is empty during a rebalance."""
+        """Returns the protocol metadata of the group's members whose instance id differs from this member's. The
+        coordinator reports no metadata during a rebalance."""
         group = self._options.group
         try:
             request = DescribeGroupsRequest(groups=[group])
@@ -75,10 +76,11 @@ class Membership:
         return [each.member_metadata for each in found.members if each.group_instance_id != own_id]
 
     def join(self, protocols: Mapping[str, bytes] | None = None) -> dict[str, bytes]:
-        """Sends JoinGroup. Returns the metadata of all members by id if this member has to assign, and otherwise an
-        empty dict.
+        """Sends JoinGroup. Returns the metadata of all members by id if this member has to compute the assignment, and
+        otherwise an empty dict.
 
-        `protocols` replace the protocol and metadata of the options.
+        `protocols` maps protocol names to metadata. If given, it is offered instead of the protocol in the join
+        options.
         """
         options = self._options
         make = JoinGroupRequest.JoinGroupRequestProtocol

@@ -1,7 +1,7 @@
 """Reads from the brokers that respond, for displays that must work during an outage.
 
-The other calls of this package need every broker concerned, and retry for a minute. Here a broker that fails is not
-asked again, and its part of the result is missing. Nothing that changes the cluster may rely on such a result.
+The rest of this package needs a response from every broker involved, and retries for a minute. Here a broker that fails
+is not asked again, and its part of the result is missing. Nothing that changes the cluster may rely on such a result.
 """
 
 from __future__ import annotations
@@ -99,11 +99,8 @@ class PartialReader:
         return {each.group: each for of_broker in found for each in of_broker}
 
     def _repeat(self, attempt: Callable[[], list[str]]) -> list[str]:
-        """Repeats `attempt`, which returns what is still missing, until nothing is or an election has had time to
-        finish.
-
-        Returns what stays missing.
-        """
+        """Calls `attempt` until the list of missing items that it returns is empty, or until a leader election has had
+        time to finish. Returns the items that are still missing."""
         until_s = time.monotonic() + ELECTION_S
         while (missing := attempt()) and not self._has_waited:
             self._has_waited = time.monotonic() > until_s

@@ -46,9 +46,8 @@ _FORGOTTEN: Final = (
     ErrorCode.UNKNOWN_PRODUCER_ID,
     ErrorCode.INVALID_PRODUCER_EPOCH,
 )
-"""The errors which mean that the broker rejected the batch because it has lost this producer's state, for example in
-a recreated topic.
-"""
+"""The error codes with which a broker rejects a batch because it has lost this producer's state, for example after the
+topic was recreated."""
 _UNDECIDED: Final = (
     ErrorCode.REQUEST_TIMED_OUT,
     ErrorCode.NOT_ENOUGH_REPLICAS,
@@ -150,8 +149,10 @@ class Producer:
     def begin(self, client: Client, topic: str, records: Sequence[NewRecord]) -> PendingWrite | None:
         """Starts a write without blocking, for callers on an event loop.
 
-        Returns None unless the records are few, and all go to one leader with a ready connection; use `write` then.
-        Otherwise call `receive` once the connection is readable, or else `resume`.
+        This works only if the records are small and all go to one leader whose connection is ready. If not, it returns
+        None, and the caller must use `write`.
+
+        To finish a pending write, call `receive` once its connection is readable, or call `resume`, which blocks.
         """
         since, known = self._leaders.get(topic, (0.0, {}))
         is_known = self._identity is not None and 0 <= self._clock() - since < LEADERS_S
@@ -245,7 +246,8 @@ class Producer:
         call.waiting = {partition: deque(_batches(call.records, each)) for partition, each in indexes.items()}
 
     def _send_next(self, client: Client, call: _Call) -> None:
-        """Sends the first batch of each partition. Raises the error of any that must be sent again."""
+        """Sends the next waiting batch of each partition. If any batch must be retried, raises its error after all
+        batches have been tried."""
         by_leader: dict[int | None, list[int]] = {}
         known = self._leaders_of(client, call.topic)
         for partition in call.waiting:

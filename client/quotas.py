@@ -33,7 +33,7 @@ def describe_quotas(
 ) -> list[tuple[dict[str, str | None], dict[str, float]]]:
     """Returns each entity that matches `wanted`, with its quotas.
 
-    With `is_strict`, entities that have further types are left out.
+    With `is_strict`, an entity is left out if it also has an entity type that `wanted` does not name.
     """
     components = [
         DescribeClientQuotasRequest.ComponentData(

@@ -38,7 +38,7 @@ PAUSE_S: Final = 0.2
 MISSING_S: Final = 5.0
 """How long a topic must stay unknown before it counts as missing. A new one may briefly be unknown to some brokers."""
 WAITING_S: Final = 2.0
-"""How long a broker may return none of its available records before the wait is reported."""
+"""How long a broker may return empty fetches, although it has records, before the reader reports the wait."""
 FOLLOWER_S: Final = 300.0
 """How long a follower is read from before the leader is asked again, because the follower may have fallen behind."""
 
@@ -55,12 +55,11 @@ class FetchConfig(NamedTuple):
     creates_topics: bool = False
     """Whether the cluster may auto-create a missing topic."""
     idle_wait_ms: int = 0
-    """The limit up to which a fetch's maximum wait doubles while no records arrive.
-
-    A broker still responds at the first record.
-    """
+    """The upper limit of a fetch's maximum wait on idle partitions. The wait doubles after each empty fetch, up to this
+    limit. This adds no latency, because a broker responds as soon as a record arrives."""
     prefetches: bool = True
-    """Whether the next fetch is sent before the caller has seen the last. A caller that seeks would waste it."""
+    """Whether the next fetch is sent before the caller has processed the previous response. The early fetch is wasted
+    if the caller then seeks."""
 
 
 def waiting_text(topic: str) -> str:
@@ -76,7 +75,7 @@ class _BrokerConnection:
         self.due = 0.0
         """The deadline for the response to begin."""
         self.wait_ms = 0
-        """The maximum wait of the last request, or 0 if it has brought records."""
+        """The maximum wait of the last fetch request. It is reset to 0 when a response has records."""
         self.withholding_since_s: float | None = None
         """The time since which the broker has returned no records although a partition has some, or None."""
 
@@ -90,8 +89,8 @@ class Reader:
         clock: Callable[[], float] = time.monotonic,
         on_wait: Callable[[str], None] | None = None,
     ) -> None:
-        """`on_error` is called with each retriable error. `on_wait`, or else `on_error`, is told when a leader
-        responds but cannot deliver."""
+        """`on_error` is called with each retriable error. `on_wait` is called when a leader responds but cannot deliver
+        records; it defaults to `on_error`."""
         self._on_wait = on_wait or on_error
         self._client = client
         self._config = config
@@ -136,7 +135,8 @@ class Reader:
         ]
 
     def waiting_for(self) -> tuple[list[Connection], float]:
-        """Returns the connections that await a response, and the seconds after which `read` has work without one."""
+        """Returns the connections with a fetch in flight, and a timeout in seconds. Call `read` when one of the
+        connections is readable or the timeout has passed."""
         links = [link for link in self._connections.values() if link.sent is not None]
         asked = {
             partition
@@ -157,8 +157,8 @@ class Reader:
     def read(self, timeout_s: float) -> list[Fetched]:
         """Returns the fetched data, and waits if there is none yet.
 
-        Only non-retriable errors are returned. Their partition is dropped, unless its topic is missing and may yet be
-        created. Raises ClientError if authentication fails.
+        The result also includes non-retriable errors. The reader stops reading a partition with such an error, unless
+        its topic is missing and may yet be created. Raises ClientError if authentication fails.
         """
         fetched = self._find_brokers()
         self._resolve_offsets()
@@ -321,10 +321,8 @@ class Reader:
                 raise UnsupportedApiError(f"broker {broker}: {error}") from error
 
     def _is_in_the_way(self, link: _BrokerConnection, positions: Mapping[TopicPartition, int]) -> bool:
-        """Whether a long-waiting fetch is in flight that lacks some of these positions.
-
-        A fetch cannot be cancelled, so its connection has to be closed.
-        """
+        """Whether the fetch in flight has an extended maximum wait and does not cover all of `positions`, so that it
+        would delay them. A fetch cannot be cancelled, so the caller has to close the connection."""
         is_long = link.sent is not None and link.wait_ms > self._config.max_wait_ms
         return is_long and not positions.items() <= link.asked.items()
 

@@ -55,7 +55,8 @@ def describe_differences(client: Client) -> ReportedDifferences:
 def read_replica(
     client: Client, broker: int, name: TopicPartition, offset: int, count: int
 ) -> list[tuple[RecordBatch, Record]]:
-    """Returns up to `count` committed records of one replica, which need not lead. Markers count as records."""
+    """Returns up to `count` committed records of one replica, which need not be the leader. Transaction markers count
+    as records."""
     found: list[tuple[RecordBatch, Record]] = []
     while len(found) < count:
         try:

@@ -58,10 +58,8 @@ _SECURED: Final = (
     *("sasl.jaas.config", "sasl.mechanism", "ssl.keystore.key", "ssl.keystore.location"),
     *("ssl.truststore.certificates", "ssl.truststore.location"),
 )
-"""The keys that imply SASL or TLS when they are set.
-
-Other security keys may be present without that intent, with their defaults.
-"""
+"""The keys whose presence shows that the user wants SASL or TLS. Other security keys are not listed, because a file may
+contain them just with their default values."""
 
 
 def settings_of(properties: Mapping[str, str], defaults: Settings = Settings()) -> Settings:  # noqa: B008

@@ -1,7 +1,8 @@
 """A member of a share group: it acquires records, and acknowledges them. Not thread-safe.
 
-It acquires no more records than its caller asks for (KIP-1206). The client library always takes whole batches, and each
-record that is released unread comes one delivery closer to being archived. Counterpart: KafkaShareConsumer.
+It acquires no more records than its caller asks for (KIP-1206). The client library is not used, because it always
+acquires whole batches. Releasing the surplus records unread would raise their delivery count, and eventually get them
+archived. Counterpart: KafkaShareConsumer.
 """
 
 from __future__ import annotations
@@ -30,7 +31,8 @@ R = TypeVar("R", ShareFetchResponse, ShareAcknowledgeResponse)
 
 FETCH_BYTES: Final = 8 << 20
 PAUSE_S: Final = 0.1
-"""The pause after a failure, and between the heartbeats of a member that still lacks one of its topics."""
+"""The pause after a failure. It is also the heartbeat interval while one of the subscribed topics is not assigned to
+the member yet."""
 QUIET_S: Final = 5.0
 """How long a retriable error must last before it is reported.
 
@@ -123,7 +125,8 @@ class ShareConsumer:
             return []
 
     def acknowledge(self, partition: TopicPartition, outcomes: Mapping[int, Acknowledgement]) -> None:
-        """Sends the outcomes of acquired offsets to the leader. After a failure the group delivers them again."""
+        """Sends the outcomes of acquired offsets to the leader. If that fails, the error goes to `on_error`, and the
+        records may be delivered again."""
         make = ShareAcknowledgeRequest
         batches = [
             make.AcknowledgementBatch(first_offset=first, last_offset=last, acknowledge_types=[int(outcome)])
@@ -139,7 +142,8 @@ class ShareConsumer:
             self._on_error(f"Records of {partition} are not acknowledged, and may be delivered again: {error}")
 
     def close(self) -> None:
-        """Releases the unacknowledged records, and leaves the group. If that fails, the broker's timeouts do both."""
+        """Releases the unacknowledged records, and leaves the group. If that fails, the broker does both itself after a
+        timeout."""
         for broker, session in list(self._sessions.items()):
             session.epoch = _CLOSE
             with suppress(ClientError):

@@ -1,6 +1,7 @@
 """Describes share groups (KIP-932), and reads, sets and deletes their start offsets.
 
-All records before a start offset are done. Some after it may be done too, so the coordinator reports the lag itself.
+The group has finished with all records before a start offset, and possibly with some after it. So the lag cannot be
+computed from the offset, and the coordinator reports it.
 """
 
 from __future__ import annotations

@@ -68,9 +68,8 @@ def _tasks(found: StreamsGroupDescribeResponse.Assignment) -> Tasks:
 def _partitions(
     tasks: Iterable[Task], inputs: Mapping[str, Sequence[str]], counts: Mapping[str, int]
 ) -> list[TopicPartition]:
-    """Returns the partitions that these tasks read: for each task, its partition number in every input topic that
-    has it.
-    """
+    """Returns the partitions that these Streams tasks read. A task with partition number N reads partition N of each
+    input topic of its subtopology, if the topic has that many partitions."""
     return [
         TopicPartition(topic, task.partition)
         for task in tasks

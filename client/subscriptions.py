@@ -17,9 +17,10 @@ Subscriptions: TypeAlias = dict[str, set[str] | None]
 
 
 def ask_subscriptions(client: Client, broker: int, types: Mapping[str, str]) -> Subscriptions:
-    """Returns the topics of each group in `types`, which maps ids to group types.
+    """Returns the topics that each group's members read, by group id. `types` maps the ids of the wanted groups to
+    their group types.
 
-    The value is None if the user may not describe one of the topics. A group with any other error is left out.
+    A group's value is None if the user may not describe one of its topics. A group with any other error is left out.
     Raises ClientError if the broker does not respond.
     """
     found: Subscriptions = {}

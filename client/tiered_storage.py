@@ -19,7 +19,8 @@ def tiered_partitions_of(client: Client, broker: int) -> list[TieredPartition]:
 
 
 def verify_remote_segments(client: Client, partition: TopicPartition) -> Iterator[VerifiedPart]:
-    """Lets the leader check that the objects of a partition exist, and yields the result part by part."""
+    """Asks a partition's leader to check that the partition's remote segments exist in the object store. Yields the
+    result in parts, one per request."""
     offset: int | None = 0
 
     def attempt() -> VerifiedPart:
@@ -38,7 +39,7 @@ def verify_remote_segments(client: Client, partition: TopicPartition) -> Iterato
 
 
 def tiered_partitions(client: Client, brokers: Iterable[int | None]) -> dict[TopicPartition, TieredPartition]:
-    """Returns the tiered partitions that the brokers lead, and omits those of one that fails or refuses."""
+    """Returns the tiered partitions that the brokers lead, skipping any broker that fails or refuses the request."""
     leading = sorted({each for each in brokers if each is not None})
     found = client.map_successes(lambda broker: tiered_partitions_of(client, broker), leading)
     return {TopicPartition(each.topic, each.partition): each for of_broker in found.values() for each in of_broker}

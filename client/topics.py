@@ -66,10 +66,8 @@ class NewTopic(NamedTuple):
 
 
 class _Sender:
-    """Sends the attempts of one topic change, and remembers whether a response was lost.
-
-    A lost attempt may have made the change, so that the retry is refused.
-    """
+    """Sends a request that changes a topic, and remembers whether an attempt got no response. That attempt may have
+    succeeded, in which case the cluster rejects the retry."""
 
     def __init__(self, client: Client) -> None:
         self.client = client
@@ -103,7 +101,8 @@ def all_topics(client: Client) -> list[Topic]:
 def find_hidden_topics(client: Client, names: Collection[str]) -> list[str]:
     """Returns the topics among `names` that the user may not describe.
 
-    Any broker checks that for ListOffsets. A denied Metadata request would look like an application that fails.
+    It probes with ListOffsets, for which any broker checks the permission. It avoids Metadata, because a denied
+    Metadata request would look like a failing application to the cluster's operator.
     """
     if not names:
         return []
@@ -354,9 +353,8 @@ def add_partitions(
     *,
     validate_only: bool = False,
 ) -> None:
-    """Adds partitions to topics.
-
-    `totals` says how many partitions each topic shall have, `assignment` which replicas the new ones have."""
+    """Adds partitions to topics. `totals` has each topic's new partition count, and `assignment` the replicas of the
+    new partitions."""
     from protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsResponse
 
     make = CreatePartitionsRequest.CreatePartitionsAssignment

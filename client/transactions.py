@@ -85,10 +85,8 @@ def list_transactions_at(
 
 
 def find_transactions(client: Client, is_enough: Callable[[list[Listing]], bool]) -> list[Listing]:
-    """Lists the transactional ids of the running coordinators.
-
-    Unless `is_enough` accepts that list, it requires a complete one from all coordinators.
-    """
+    """Lists the transactional ids of the running coordinators. If `is_enough` rejects that list, this waits until all
+    coordinators are available, and returns the complete list. Raises UnreachableError on timeout."""
     found = list_transactions(client)
     if is_enough(found):
         return found

@@ -47,5 +47,6 @@ def remove_voter(client: Client, node_id: int, directory_id: Uuid) -> None:
 
 
 def _to(client: Client) -> int:
-    """Returns the node to send to: any broker forwards the request, but only the active controller accepts it."""
+    """Returns where to send a change of the voters. A client of controllers must send it to the active controller.
+    Other clients may send it to any broker, which forwards it."""
     return CONTROLLER if client.of_controllers else ANYONE

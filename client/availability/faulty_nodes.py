@@ -11,7 +11,7 @@ from protocol.extensions.node_health import HealthReport, ListenerRole, without_
 SUSPECT_AFTER_MS: Final = 4000
 """How long a disk or listener must have been failing for its node to count as faulty.
 
-This is less than the controller waits for, because postponing a stop costs little.
+This is shorter than the controller's own limit, because a false alarm here only postpones a stop.
 """
 
 

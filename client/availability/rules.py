@@ -2,11 +2,15 @@
 
 `client/availability/stop_check.py` collects the inputs. Apache Kafka has no counterpart.
 
-It checks all partitions, including internal ones and any that are unavailable already. A partition that is being
-reassigned must be writable both before and after the move. A replica on a full disk does not count, and neither does
-one on a broker that does not respond. Nor does a voter that lags, or one whose certificate has expired, because it
-cannot connect for the next election; Apache Kafka's controllers do not report that. The nodes of one `--processes` stop
-together, so naming one of them checks them all, including one that is down.
+The rules cover all partitions, including internal ones and any that are unavailable already. A partition that is being
+reassigned must be writable both before and after the move. A replica is not counted as available if its disk is full or
+its broker does not respond.
+
+A voter is not counted if it lags, or if its certificate has expired, which would keep it from connecting for the next
+election. Apache Kafka's controllers do not report expired certificates.
+
+The nodes of one `serve --processes` stop together, so a check for one of them covers them all, even those that are
+down.
 """
 
 from __future__ import annotations
@@ -20,10 +24,8 @@ from protocol.extensions.voter_conditions import is_certificate_expired, is_meta
 from protocol.messages.describe_quorum import DescribeQuorumResponse
 
 FETCH_WAIT_MS: Final = 500
-"""How long the quorum's leader may hold a fetch.
-
-It may record the fetch only at the end, even if its sender has died.
-"""
+"""How long the quorum's leader may hold a metadata fetch before it responds. The leader may record the fetch's time
+only then, so a node can seem alive for this long after it has died."""
 PATIENCE_MS: Final = 4000
 """How long a node may send no metadata fetch before it counts as down."""
 POLL_S: Final = 0.2
@@ -81,7 +83,8 @@ class Liveness(NamedTuple):
     If the quorum reports no fetch times, all nodes are merely assumed to run.
     """
     disk_full: frozenset[int] = frozenset()
-    """The running voters whose metadata log is on a full disk. They vote for as long as their reserve lasts."""
+    """The running voters whose metadata log is on a full disk. They can vote only until their reserved disk space runs
+    out."""
     certificate_expired: frozenset[int] = frozenset()
     """The running voters whose certificate has expired. They vote only for as long as their connections stay open."""
     faulty: Mapping[int, str] = {}

@@ -2,12 +2,11 @@
 whether a node can stop goes through `collect`.
 
 A `ClusterSource` only fetches: the commands use Kafka's admin API (`client/availability/admin_source.py`), and
-`/can-stop` uses the node's metadata and connections (`broker/web/can_stop.py`). A node or a replica counts only with
-current evidence.
-Apache Kafka has no counterpart.
+`/can-stop` uses the node's metadata and connections (`broker/web/can_stop.py`). A node or a replica counts as available
+only if there is current evidence that it works. Apache Kafka has no counterpart.
 
-A node that has just died is still listed as in sync. Finding it takes the check one second, or up to five if a node is
-down.
+A node that has just died is still listed as in sync. So the check watches which nodes are really running. That takes
+one second, or up to five if a node is down.
 """
 
 from __future__ import annotations
@@ -32,9 +31,8 @@ from protocol.ids import TopicPartition
 from protocol.messages.describe_quorum import DescribeQuorumResponse
 
 IsCompanion = Callable[[int, int, Collection[str]], bool]
-"""A function `(node, other, paths)` that says whether `other`, with the log directories `paths`, stops together with
-`node` on the same host.
-"""
+"""A function `(node, other, paths)` that says whether the node `other` is on the same host as `node` and stops together
+with it. `paths` are the log directories of `other`."""
 
 
 class RegisteredBroker(NamedTuple):
@@ -174,10 +172,11 @@ def _may_share_host(node: int, other: int, brokers: Mapping[int, RegisteredBroke
 
 
 def _may_be_companion(node: int, silent: int, own: Sequence[Directory], is_companion: IsCompanion) -> bool:
-    """Whether the unresponsive broker `silent` may stop together with `node`.
+    """Whether the unresponsive broker `silent` might stop together with `node`. This matters because `silent` may only
+    be restarting, and may still vote.
 
-    It may be restarting, and may still vote. Its directories are unknown, so those of `node` decide, or only the ids if
-    those are unknown too.
+    The log directories of `silent` are unknown, so the decision uses `own`, the directories of `node`. If `own` is
+    empty, it uses only the two node ids.
     """
     return is_companion(silent, node, [each.path for each in own] or [folder_of(".", node)])
 
@@ -185,7 +184,8 @@ def _may_be_companion(node: int, silent: int, own: Sequence[Directory], is_compa
 def _why_unwritable(name: TopicPartition, directories: Sequence[Directory]) -> str | None:
     """Returns why a broker cannot write to its replica of a partition, or None if it can.
 
-    An offline directory lists no replicas, and a full one may have had no space to create one.
+    If no directory lists the replica, the reason is an offline directory if the broker has one, since offline
+    directories list no replicas. Otherwise the disk is taken to have been too full to create the replica.
     """
     holding = [each for each in directories if name in each.sizes and not each.error]
     if any(not each.is_full for each in holding):

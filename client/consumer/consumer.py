@@ -165,10 +165,11 @@ class Consumer:
     def poll(
         self, convert: Callable[[TopicPartition, Record], T], timeout_s: float, min_bytes: int, max_bytes: int
     ) -> PollResult[T]:
-        """Returns the next records without moving the positions. See `PollResult`.
+        """Returns the next records. The positions move only when the caller passes the result to `advance`.
 
-        If there are none yet it returns at once, and `waiting_for` tells when to poll again. After the first record it
-        waits for `min_bytes` or, if that is not positive, while more keep arriving.
+        If no records are available yet, it returns an empty result at once, and `waiting_for` tells when to poll again.
+        Once it has a record, it waits until it has `min_bytes`. If `min_bytes` is not positive, it waits for as long as
+        more records keep arriving.
         """
         if self._subscription is None and not self._assigned:
             raise IllegalStateError("Consumer is not subscribed to any topics or assigned any partitions")

@@ -23,10 +23,8 @@ T = TypeVar("T")
 RECORDS_MAX: Final = 10_000
 """The most records in one poll, however small they are."""
 OVERHEAD_BYTES: Final = 2 << 20
-"""How far the fetched bytes may exceed a poll's size limit before the poll ends.
-
-Headers and aborted records do not count towards that limit itself.
-"""
+"""How far the raw fetched bytes may exceed a poll's size limit before the poll ends. This second limit is needed
+because headers and aborted records do not count towards the size limit."""
 
 
 class MemoryBudget:
@@ -110,7 +108,7 @@ class FetchBuffer:
         self.changes = 0
         """The number of seeks and dropped partitions so far, by which callers notice a change."""
         self.has_moved = False
-        """Whether a truncation has outdated the current poll result, which must then begin again."""
+        """Whether a log truncation has made the current poll result invalid, so that the poll must start again."""
         self._states: dict[TopicPartition, _PartitionState] = {}
         """The state of each partition, ordered from least to most recently served."""
 

@@ -4,9 +4,10 @@
     bearer.auth.credentials.source    STATIC_TOKEN (bearer.auth.token), or SASL_OAUTHBEARER_INHERIT
     schema.registry.ssl.*             the stores, under the names of Kafka's `ssl.*`
 
-Each key may have the prefix `schema.registry.`. Without a source, the key that is set decides. Without
-`schema.registry.ssl.*` the client trusts the system's CAs and those of `ssl.truststore.*`. Java's `javax.net.ssl.*`
-properties supply a store that is not set. `http_options.py` has further keys.
+Each key may have the prefix `schema.registry.`. If no `credentials.source` is set, the source is inferred from the
+credentials that are set. Without `schema.registry.ssl.*` the client trusts the system's CAs and those of
+`ssl.truststore.*`. Java's `javax.net.ssl.*` properties supply a store that is not set. `http_options.py` has further
+keys.
 """
 
 from __future__ import annotations

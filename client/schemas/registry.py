@@ -134,9 +134,8 @@ class Registry:
         return dict(zip(keys, read_ahead(call, keys), strict=True))
 
     def definition(self, schema_id: SchemaId, subject: str | None = None) -> Definition:
-        """Fetches a schema by id or GUID. Each schema context has its own ids, so the registry uses `subject` to
-        find the context, even if the subject has no context prefix.
-        """
+        """Fetches a schema by id or GUID. An id is unique only within a schema context. The registry uses `subject` to
+        find that context, even if the subject has no context prefix."""
         if isinstance(schema_id, str):
             return self._ask(Definition, "GET", f"/schemas/guids/{_part(schema_id)}")
         return self._ask(Definition, "GET", f"/schemas/ids/{schema_id}", subject=subject or "")
@@ -180,7 +179,7 @@ class Registry:
     def parsed(self, definition: Definition, subject: str = "", *, is_new: bool = False) -> Schema:
         """Parses a schema, fetching the schemas that it refers to. Raises UnusableSchemaError if it is invalid.
 
-        A schema that `is_new` must not have the faults that older registries accepted.
+        With `is_new`, the checks are stricter: they also reject mistakes that older registries accepted.
         """
         return _ReferenceResolver(self).parsed(definition, context_prefix(subject), is_new=is_new)
 

@@ -4,9 +4,9 @@
 
     a registry that is down or refuses    is not called for PAUSE_S
     an unknown id                         is not requested again for PAUSE_S
-    a source with many unknown ids        gets one request per second; numbers and hashes look like ids
+    a source with many unknown ids        gets one request per second (plain numbers and hashes can look like ids)
 
-`read` is for callers that expect a schema. It raises the cause.
+`read` is for callers that expect a schema. It raises an error if the data cannot be decoded.
 """
 
 from __future__ import annotations
@@ -35,10 +35,8 @@ if TYPE_CHECKING:
 
 PAUSE_S: Final = 30.0
 MISSES_FREE: Final = 20
-"""How many unknown schema ids a topic's keys or values may have in a burst before lookups are rate-limited.
-
-One is regained every MISS_S.
-"""
+"""How many lookups of unknown schema ids a topic's keys or values may cause in a burst. After that, one more lookup is
+allowed every MISS_S seconds."""
 MISS_S: Final = 1.0
 REMEMBERED_MAX: Final = 1000
 
@@ -100,7 +98,8 @@ class Serde:
         """The time until which the registry is not called, and the cause."""
         self._unknown: Cache[tuple[SchemaId, Source | None], tuple[float, str]] = Cache(REMEMBERED_MAX)
         self._misses_paid: Cache[Source | None, float] = Cache(REMEMBERED_MAX)
-        """The rate limit on unknown schema ids: for each source, the time at which it has regained its whole burst."""
+        """The state of the rate limit on lookups of unknown schema ids. For each source, it has the time from which a
+        full burst of lookups is allowed again."""
 
     def decode(self, data: bytes | None, source: Source | None = None, headers: Headers = ()) -> Decoded | None:
         """Decodes a key or value to JSON. Returns None if it names no schema, its schema is unavailable, or it does
@@ -140,7 +139,8 @@ class Serde:
     def encode_part(self, text: bytes, target: Target, part: str, headers: Headers) -> tuple[bytes, Headers]:
         """Encodes JSON text as a record's `key` or `value`, and returns the data and the record's new headers.
 
-        Consumers prefer a header that names the schema. So if the record has such a header, the schema is named there.
+        If the record already has a header that names a schema, that header is updated, because consumers trust it over
+        an id in the data. A schema that is identified by GUID is also named in a header.
         """
         header = schema_header(part, headers)
         if header is None and isinstance(target.schema_id, int):

@@ -50,7 +50,9 @@ def framed(schema_id: SchemaId, payload: bytes) -> bytes:
 def schema_id_in(data: bytes | None) -> int | None:
     """Returns the id that a key or a value begins with; None if it is not in the wire format.
 
-    Registries count ids from 1. So small numbers of eight bytes, which are common keys, name no id."""
+    Id 0 is not accepted, because registries count from 1. This keeps small 8-byte integers, which are common keys, from
+    being mistaken for the wire format.
+    """
     if not data or data[0] or len(data) < HEAD_BYTES:
         return None
     schema_id = int.from_bytes(data[1:HEAD_BYTES], "big")
