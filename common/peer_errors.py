@@ -56,8 +56,9 @@ class PeerErrorLog:
         """Records an ongoing error with a peer, and logs it if a log message is due.
 
         `subject` and `cause` form a sentence: "controller 2 at host:9093" "cannot be reached". A new cause is logged
-        without waiting for the one-minute interval; a new `detail` is not. If separate errors share a key, `lasted_s`
-        gives the duration of the current error, so that brief errors do not add up.
+        without waiting for the one-minute interval; a new `detail` is not. `lasted_s` says how long the current error
+        has lasted. Pass it if unrelated errors share a key, so that several brief errors are not taken for one long
+        error.
         """
         now_s = self._now_s()
         self._forget(now_s)
