@@ -1,8 +1,8 @@
 """Validates dynamic changes of a broker's configuration.
 
-A change is validated key by key, and then as the complete resulting configuration: with the checks for a file
-(`checks.py`), and for changes that need a restart. Stored values that this broker cannot use (another release wrote
-them) are skipped, so that they do not block other changes. Pure.
+First each changed key is validated. Then the resulting configuration must pass the same checks as a file (`checks.py`),
+and must not need a restart. Stored values that this broker cannot use (another release wrote them) are skipped, so that
+they do not block other changes. Pure.
 
 Counterpart: `DynamicBrokerConfig` and the BrokerReconfigurables (KIP-226).
 """

@@ -55,7 +55,7 @@ def is_secret(table_name: str, value: str) -> bool:
 def report_settings(static: Mapping[str, str], per_broker: Mapping[str, str]) -> dict[str, str | None]:
     """Returns the cluster-level settings that a broker reports, from its file and its per-broker dynamic settings.
 
-    The latter count like lines of its file, because they reach no other node either.
+    The per-broker settings are included because, like the file, they apply to this node only.
     """
     return select_cluster_settings(merge_layers(static, usable_settings(per_broker, is_cluster_default=False)))
 
@@ -64,7 +64,8 @@ def merge_settings(nodes: Mapping[int, ClusterSettings]) -> dict[str, str | None
     """Merges the settings of several nodes into one set.
 
     Retention and durability get their safest values. Any other key gets the most frequent value among the nodes that
-    set it, or in a tie that of the lowest id: older releases left the user's settings on the first node alone.
+    set it. In a tie the node with the lowest id wins, because older releases put the user's settings only on the first
+    node.
     """
     ordered = [nodes[node] for node in sorted(nodes)]
     merged = dict(ordered[0])
@@ -94,7 +95,8 @@ def find_conflicts(nodes: Mapping[int, ClusterSettings]) -> list[Conflict]:
 
 
 def find_safer_values(own: ClusterSettings, other: ClusterSettings) -> dict[str, str]:
-    """Returns the settings that `own` must change, so that it deletes and risks no more data than `other`."""
+    """Returns the retention and durability settings for which `own` is less safe than `other`, each with the safe value
+    to use instead."""
     return {each.key: each.safest for each in find_differences({0: own, 1: other}) if each.values[0] != each.safest}
 
 

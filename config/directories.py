@@ -1,10 +1,11 @@
 """Resolves non-ASCII directory paths: either as written, or as Apache Kafka has read them.
 
-Kafka reads a file as ISO-8859-1, so `Málaga` saved as UTF-8 becomes the directory `MÃ¡laga`. Its data must be found
-there with the same file. If both directories exist, the one with more content wins. On a tie, or if neither exists, the
-written name wins, so data under that name stays in use.
+Kafka reads a file as ISO-8859-1, so `Málaga` saved as UTF-8 becomes the directory `MÃ¡laga`. A node that starts from
+the same properties file must find Kafka's data in that directory. If both directories exist, the one with more content
+wins. On a tie, or if neither exists, the written name wins, so data under that name stays in use.
 
-The same holds for a name that is not UTF-8. Releases before 0.6.0 read the escapes of its bytes as U+FFFD.
+A directory name that is not valid UTF-8 is resolved in the same way, because releases before 0.6.0 replaced its invalid
+bytes with U+FFFD, and may have put the data under that name.
 """
 
 from __future__ import annotations
@@ -26,8 +27,8 @@ _QUOTES = {'"': '"', "'": "'", "“": "”", "„": "“”", "”": "”", "‘
 
 
 def choose_folders(key: str, written: str, as_latin_1: str | None) -> tuple[str, list[str]]:
-    """Returns the value to use for a directory setting, choosing between the path as written and as Kafka read it, and
-    notices for the log.
+    """Chooses between a directory setting as written and as Apache Kafka would read it (`as_latin_1`). Returns the
+    chosen value, and notices for the log.
 
     Raises ConfigError for a directory name in quotes, unless such a directory exists.
     """

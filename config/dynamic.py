@@ -171,11 +171,8 @@ class ConfigLayers:
                 self._topic_defaults[name] = KEEPING_VALUES[name]
 
     def replaced_topic_key(self, ignored: StoredKey) -> str | None:
-        """Returns the topic key whose default is changed to keep all records, because the stored broker setting
-        `ignored` cannot be used.
-
-        Returns None if no default is affected.
-        """
+        """Returns the topic key whose default is affected by `ignored`, a stored broker setting that cannot be used.
+        That key then defaults to the value that keeps all records. Returns None if no default is affected."""
         for name in KEEPING_VALUES:
             synonyms = [each.name for each in TOPIC_SYNONYMS.get(name, ())]
             if ignored.name in synonyms:
@@ -234,7 +231,8 @@ class ConfigLayers:
         """Returns the configuration that results if `settings` replace the `stored` per-broker or cluster-wide dynamic
         settings.
 
-        An ignored value that stays the same is still ignored, so that it blocks no change.
+        A stored value that the node ignores as unusable stays ignored if it is unchanged, so that it does not block
+        other changes.
         """
         settings = {
             name: text
@@ -306,7 +304,8 @@ class ConfigLayers:
 
     @cached_property
     def _topic_entries(self) -> dict[str, ConfigEntry]:
-        """The cached DescribeConfigs entries of a topic without overrides. Most keys of most topics have none."""
+        """The cached DescribeConfigs entries of a topic without overrides. Caching pays off because most topics
+        override few keys."""
         entries: dict[str, ConfigEntry] = {}
         for key in TOPIC_KEYS.values():
             synonyms = TOPIC_SYNONYMS.get(key.name)

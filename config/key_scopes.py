@@ -1,7 +1,7 @@
 """Classifies broker keys by whether a new node of the same cluster should get their values.
 
-A key belongs to the cluster unless a table here names it. `tests/unit/config/test_key_scopes.py` fails for a new key
-until someone has decided that.
+A key is cluster-wide unless one of this module's sets lists it. `tests/unit/config/test_key_scopes.py` fails for a new
+key until someone has classified it.
 """
 
 from __future__ import annotations
@@ -18,9 +18,10 @@ from config.restore_keys import RESTORE_KEYS, TAKE_OVER
 
 class Scope(Enum):
     CLUSTER = auto()
-    """A cluster-wide setting, which `join` copies from the running nodes, and a restore from the backup."""
+    """A cluster-wide setting. `join` copies it from the running nodes, and `restore` copies it from the backup."""
     STORED = auto()
-    """A setting that the metadata or the cluster key carries. A copy in a node's file would go out of date."""
+    """A setting that is stored in the cluster's metadata or in the cluster key. It is not copied to a node's file,
+    where it would go out of date."""
     SIZE = auto()
     """A setting that depends on the number of nodes, and is computed again for a new node."""
     MACHINE = auto()

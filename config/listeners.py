@@ -79,7 +79,7 @@ def parse_endpoints(key: str, entries: Iterable[str], protocols: Mapping[str, st
 
 
 def problem_with_ports(endpoints: Iterable[Endpoint]) -> str | None:
-    """Returns an error if two listeners share a port, which only an IPv4 and an IPv6 address may do."""
+    """Returns an error if two listeners share a port. Sharing is allowed only between an IPv4 and an IPv6 address."""
     by_port: dict[int, list[Endpoint]] = {}
     for endpoint in endpoints:
         if endpoint.port:

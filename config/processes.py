@@ -78,7 +78,8 @@ def check_processes(config: NodeConfig, count: int) -> None:
 
 
 def _with_controller_port(config: NodeConfig) -> list[Endpoint]:
-    """Returns the listeners, with ports for the controller's that no other node takes."""
+    """Returns all listeners, with each controller listener moved to a port that no other node of `serve --processes`
+    uses."""
     taken = {config.metrics_port % PORTS_APART, *(endpoint.port % PORTS_APART for endpoint in config.broker_listeners)}
     endpoints = list(config.broker_listeners)
     first = max(endpoint.port for endpoint in endpoints) or DEFAULT_PORT

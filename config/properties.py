@@ -78,8 +78,9 @@ def load_node_config(
 ) -> LoadedConfig:
     """Returns this node's validated configuration. Raises ConfigError.
 
-    An `environ` of None ignores the environment. `at_port` has the settings of `--port`. `derived` has the settings
-    from processes.py, which override all others. `is_for_serving` adds warnings about keys without effect.
+    An `environ` of None ignores the environment. `at_port` has the settings that the `--port` option implies. `derived`
+    has the settings from processes.py, which override all others. `is_for_serving` adds warnings about keys without
+    effect.
     """
     settings = _Settings()
     ignored = frozenset(insecure_ignore)
@@ -166,8 +167,8 @@ class _Settings:
     def add_sasl_users(self, environ: Mapping[str, str], insecure_ignore: frozenset[str]) -> None:
         """Adds the settings that follow from the variables for SASL users.
 
-        Call this once the listeners are final. As the last step to read variables, it also warns about unused security
-        variables.
+        Call this once the listeners are final. It also warns about unused security variables, because no later step
+        reads the environment.
         """
         if PROTOCOL_MAP not in insecure_ignore:
             sasl = sasl_settings(environ, self.texts)

@@ -1,9 +1,10 @@
 """The retention hold: settings that turn retention off on a node that does not know how long its records should be
 kept. No I/O.
 
-The hold is Kafka's own setting for "forever", in the node's file. So it is in force from the first start, and older
-releases and Apache Kafka obey it. It uses the last of the three synonyms, so any retention that is stored for a topic
-or the cluster, or added to the file, takes precedence. A second key only says that nobody has chosen this value.
+The hold is `log.retention.hours=-1` in the node's file, Kafka's own setting for "forever". So it is in force from the
+first start, and older releases and Apache Kafka obey it. That key is the weakest of the three retention synonyms, so
+any retention that is stored for a topic or the cluster, or added to the file, takes precedence. A second key,
+`barnabas.retention.held`, only records that the operator did not choose this value.
 """
 
 from __future__ import annotations
@@ -34,8 +35,8 @@ def choose_first_retention(
 ) -> Mapping[str, str]:
     """Returns the retention settings to add to the file of a node that gets existing data.
 
-    That is `chosen_ms` if given, or else the retention hold, unless the original settings are known or the file already
-    sets a retention.
+    If `chosen_ms` is given, it becomes the retention. Otherwise nothing is added if the data's original settings are
+    known or the file already sets a retention. In all other cases retention is turned off (HOLD_SETTINGS).
     """
     if chosen_ms is not None:
         return {RETENTION_MS: str(chosen_ms)}

@@ -1,7 +1,7 @@
 """Lists the broker settings that govern retention and durability, and picks the safest of several values for each.
 
-Each leader applies its own node's retention to all replicas, so among nodes that differ, the shortest one wins in the
-end. Pure.
+A partition's leader applies its own node's retention to all replicas. So if nodes differ, the shortest retention
+eventually takes effect. Pure.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ _SYNONYMS: Final = {each[0].name: each for each in TOPIC_SYNONYMS.values()}
 
 
 def list_synonyms(name: str) -> tuple[Synonym, ...]:
-    """Returns the key and those that apply if it is not set, by precedence."""
+    """Returns a key and its synonyms in order of precedence. A synonym applies only if no earlier key is set."""
     return _SYNONYMS.get(name, (Synonym(name),))
 
 

@@ -98,7 +98,8 @@ class _Translation:
             self._default(SCRAM_USERS_KEY, format_scram_users(self._scram_users))
 
     def _inter_broker_listener(self, opened: list[str]) -> str:
-        """Returns the name of the inter-broker listener. A node with ZooKeeper chooses it later, by the same rule."""
+        """Returns the name of the inter-broker listener. If the settings name none, this predicts the listener that a
+        node with ZooKeeper settings will choose later."""
         named = self._texts.get("inter.broker.listener.name") or self._texts.get("security.inter.broker.protocol")
         return (named or next((name for name in ("PLAINTEXT", "INTERNAL", *opened) if name in opened), "")).upper()
 
@@ -169,7 +170,8 @@ class _Translation:
         return None if password is None else (self._environ.get(node.user_variable, node.default_user), password)
 
     def _login(self, node: _NodeLogin, listener_name: str) -> tuple[str, str] | None:
-        """Returns the name and the password for a listener that needs them, and records whether they are missing."""
+        """Returns the user name and password with which nodes log in to a listener. If they are not set, it records an
+        error and returns None."""
         login = self._credentials(node)
         if login is None:
             self.result.missing_logins.append(

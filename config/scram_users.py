@@ -1,6 +1,6 @@
 """The setting that lists the SCRAM users with which a new cluster begins.
 
-Unlike `format --add-scram`, a setting also reaches the nodes that format themselves.
+Unlike `format --add-scram`, a setting also works for nodes that format their directories automatically.
 """
 
 from __future__ import annotations

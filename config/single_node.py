@@ -42,9 +42,11 @@ _ONE_NODE = {
 
 
 def settings_at(port: int, *, has_others: bool = False) -> dict[str, str]:
-    """Returns the settings for `--port`, which runs a node beside one on the default ports. Port 0 picks free ports.
+    """Returns the settings for `--port`, which lets a node run beside another node that uses the default ports. Port 0
+    picks free ports.
 
-    The controller takes a free port, unless other nodes have to find it.
+    With `has_others`, the controller listens on `port + 1`, so that other nodes can find it. Otherwise it takes a free
+    port.
     """
     listeners = [f"PLAINTEXT://127.0.0.1:{port}"]
     if has_others:
@@ -83,10 +85,10 @@ def single_node_settings(given: Mapping[str, str]) -> dict[str, str]:
 
 
 def listener_settings(given: Mapping[str, str], written: list[str], controller_names: list[str]) -> dict[str, str]:
-    """Returns the implied settings that listeners with names other than PLAINTEXT need.
+    """Returns the extra settings that a node without a file needs if its listeners have names other than PLAINTEXT.
 
-    These are the controller listener's protocol and the inter-broker listener. Errors then refer to the user's own
-    listeners instead of these keys.
+    These are the controller listener's protocol and the inter-broker listener. Adding them keeps error messages from
+    naming keys that the user never set.
     """
     protocol_map = BROKER_KEYS["listener.security.protocol.map"]
     inter_broker = ("inter.broker.listener.name", "security.inter.broker.protocol")

@@ -1,8 +1,9 @@
 """Decides which of the stored dynamic settings a node can use. Pure.
 
 A setting was validated when it was stored, but possibly by another release, by a controller that does not know this
-node's file, or before that file changed. Such a setting is ignored on its own. If it decides which records are deleted,
-the value that deletes nothing takes its place, because a default may be shorter than what the user chose.
+node's file, or before that file changed. If a setting is unusable, only that setting is ignored. If it controls which
+records are deleted, it is replaced with the value that deletes nothing, because the default might delete more than the
+user intended.
 
 Counterpart: DynamicBrokerConfig, which discards a whole update if one key contradicts the others.
 """
@@ -91,10 +92,11 @@ def _combine(static: NodeConfig, settings: Mapping[StoredKey, str]) -> tuple[Nod
 
 
 def _culprits(static: NodeConfig, settings: Mapping[StoredKey, str], problems: list[str]) -> list[StoredKey]:
-    """Returns the stored key whose removal solves the first problem and causes the fewest new ones.
+    """Returns the stored settings to ignore in order to solve the first of `problems`, while causing the fewest new
+    problems.
 
-    If both the cluster default and the broker's own value must go, it returns both. The result is empty if the node's
-    file alone has the problem.
+    This is one setting, or two if both the cluster default and the broker's own value of a key must be ignored. The
+    result is empty if the problem comes from the node's file alone.
     """
     candidates = [[key] for key in settings]
     candidates += [

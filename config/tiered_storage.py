@@ -1,7 +1,7 @@
 """The settings that choose the store of tiered storage: `barnabas.tiered.url`, and the keys of Aiven's plug-in.
 
-The plug-in's keys follow `remote.log.storage.manager.impl.prefix`, normally `rsm.config.`, and mean the same as in
-Apache Kafka. They also apply together with the URL, except for those that name the store.
+The plug-in's keys begin with the prefix in `remote.log.storage.manager.impl.prefix`, normally `rsm.config.`, and mean
+the same as in Apache Kafka. They also apply together with the URL, except for those that name the store.
 """
 
 from __future__ import annotations

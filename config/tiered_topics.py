@@ -72,7 +72,8 @@ def _metadata_value(config: NodeConfig, name: str) -> int:
 def plan_metadata_topic(config: NodeConfig, registered_brokers: int) -> MetadataTopicPlan:
     """Returns the settings with which `__remote_log_metadata` is created.
 
-    Like the other internal topics, it follows the offsets topic in a cluster that is too small for its default.
+    If its replication factor is not configured and the cluster is too small for the default, it gets the replication
+    factor of `__consumer_offsets`, as the other internal topics do.
     """
     factor = _metadata_value(config, _TOPIC_KEY + "replication.factor")
     min_isr = _metadata_value(config, _TOPIC_KEY + "min.isr")

@@ -4,8 +4,8 @@ The variables of Apache Kafka's images work here too, so that a Compose file nee
 (apache/kafka, confluentinc/cp-kafka) and `KAFKA_CFG_LOG_DIRS` (bitnami/kafka) set `log.dirs`, and the host names and
 ports of older images become listeners. Many other variables start with KAFKA_: Kubernetes service links for a service
 named kafka, an application's client settings, JVM options. They are ignored; likely typos and variables about security
-get a warning. sasl_variables.py and log_variables.py read those for users and log levels. The scripts in ops/docker/
-handle variables that run a command, name a file of one image, or lack the prefix.
+get a warning. sasl_variables.py and log_variables.py read the variables for SASL users and log levels. The scripts in
+ops/docker/ handle variables that run a command, name a file of one image, or lack the prefix.
 """
 
 from __future__ import annotations
@@ -148,7 +148,7 @@ def ignored_security_warnings(environ: Mapping[str, str], applied: Collection[st
     """Returns warnings about the security-related environment variables that have no effect. Variables that match no
     key are left out, because they have their own warning.
 
-    `applied` has the variables that set keys although their names are no keys.
+    `applied` names further variables that do have an effect, although they do not correspond to a key.
     """
     skipped = {
         name
@@ -197,10 +197,11 @@ def cluster_id(environ: Mapping[str, str]) -> str | None:
 
 
 def cluster_id_for_new_directories(environ: Mapping[str, str]) -> str | None:
-    """Returns the cluster id for new directories if CLUSTER_ID is not set.
+    """Returns the cluster id in KAFKA_KRAFT_CLUSTER_ID or KAFKA_CLUSTER_ID, for formatting new directories when
+    CLUSTER_ID is not set.
 
-    Unlike CLUSTER_ID, these variables are not compared with existing directories: applications may use KAFKA_CLUSTER_ID
-    for something else.
+    Unlike CLUSTER_ID, these variables are not compared with existing directories, because applications may use
+    KAFKA_CLUSTER_ID for something else.
     """
     written, doubtful = (environ.get(name, "").strip() for name in ("KAFKA_KRAFT_CLUSTER_ID", "KAFKA_CLUSTER_ID"))
     return written or (doubtful if _CLUSTER_ID.fullmatch(doubtful) else None)
@@ -276,7 +277,8 @@ def _is_unset(key: str, value: str) -> bool:
 
 
 def _without_gaps(value: str) -> str:
-    """Removes the stray commas that scripts leave when they have no further listener to add."""
+    """Removes the empty entries of a comma-separated list. Scripts that build a list of listeners often leave stray
+    commas."""
     return ",".join(entry.strip() for entry in value.split(",") if entry.strip())
 
 
