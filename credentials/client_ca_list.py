@@ -1,8 +1,8 @@
 """The list of CAs that a listener sends to clients, which use it to choose their certificate.
 
-Python does not expose OpenSSL's call for this, so it is made directly on the library that `ssl` is linked with. In
-Pythons with a static OpenSSL, such as uv's, it cannot be found; then no list is sent, and clients present their first
-certificate. Counterpart: X509TrustManager.getAcceptedIssuers.
+Python does not expose OpenSSL's call for this, so it is made directly on the library that `ssl` is linked with. In a
+Python with a statically linked OpenSSL, such as uv's, the function cannot be found. Then no list is sent, and clients
+present their first certificate. Counterpart: X509TrustManager.getAcceptedIssuers.
 """
 
 from __future__ import annotations
