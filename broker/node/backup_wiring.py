@@ -49,8 +49,8 @@ def new_backup_service(
 ) -> BackupService:
     """Creates the broker's backup service, or raises StartupError if the backup URL is invalid.
 
-    `freshness` must be for the backup alone: a shared metadata check could have begun before the backup chose its
-    offsets.
+    The `freshness` check must not be shared with other components: a check that one of them has started could predate
+    the backup's choice of offsets.
     """
     try:
         location = parse_url(config.barnabas_backup_url or "")

@@ -16,13 +16,15 @@ from protocol.extensions.client_access import CLIENTS_LISTENER, ClientListener
 from protocol.sasl.scram import SCRAM_SHA_512
 
 ISSUERS_MAX: Final = 8
-"""The most certificate issuers that are reported. More may not fit into a DescribeConfigs entry."""
+"""The most certificate issuers that are reported. A longer list might not fit into a DescribeConfigs entry."""
 
 
 class ListenerReport(NamedTuple):
     listener: ClientListener | None = None
     is_certificate_invalid: bool = False
-    """Whether the listener's certificate lacks the advertised host name or a trusted issuer."""
+    """Whether the listener's certificate does not cover the advertised host name, or is not signed by a trusted
+    issuer.
+    """
 
 
 def inspect_client_listener(config: NodeConfig, security_of: Callable[[Endpoint], ListenerSecurity]) -> ListenerReport:

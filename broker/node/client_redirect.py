@@ -69,8 +69,10 @@ class ClientRedirect:
                 each.close_for("this broker is cut off from the cluster")
 
     def _is_internal(self, connection: Connection) -> bool:
-        """Whether the connection is from another node or from a command such as `doctor`. These have chosen this broker
-        on purpose, so they stay connected unless one of their requests is waiting.
+        """Whether the connection is from another node or from a command such as `doctor`.
+
+        Such callers chose this broker on purpose, so their connections are closed only while one of their requests is
+        waiting.
         """
         is_inter_broker = connection.listener_name in ("", self._services.config.inter_broker_listener_name)
         return is_inter_broker and connection.client_software_name == SOFTWARE_NAME

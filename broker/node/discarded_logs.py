@@ -1,8 +1,9 @@
-"""Sets a broker's logs aside at its first start after `barnabas keep-history`, before it opens them.
+"""Marks a broker's discarded logs as stray at its first start after `barnabas keep-history`, before it opens them.
 
-Two histories use the same offsets and leader epochs for different records, so replication cannot reconcile their logs.
-The kept metadata names one replica of each partition (`fsck/history/kept_image.py`). All others become stray logs, and
-are copied again. The broker registers only afterwards, so an interrupted start simply continues.
+That command chooses one of two diverged histories of a cluster. Both use the same offsets and leader epochs for
+different records, so replication cannot reconcile their logs. The metadata of the chosen history names one replica to
+keep for each partition (`fsck/history/kept_image.py`). All other replicas become stray logs, and are copied again. The
+broker registers only afterwards, so an interrupted start simply continues.
 """
 
 from __future__ import annotations
@@ -79,8 +80,9 @@ def select_discarded(
 ) -> list[LogFolder]:
     """Returns the logs that must be set aside and copied again after `barnabas keep-history`.
 
-    Raises StartupError unless the metadata is from the kept history, and has a later leader epoch than each log. Logs
-    that the metadata does not assign to this broker are left out, because any start marks them as stray.
+    Raises StartupError if the metadata is not from the history that the operator kept, or if a log's leader epoch is
+    not lower than its partition's epoch in that metadata. Logs that the metadata does not assign to this broker are
+    left out, because any start marks them as stray.
     """
     if count_choices(image.offset) < choice.choices_min:
         raise StartupError(f"`barnabas keep-history` has run on this node, but not on the chosen one. {_REPEAT}")

@@ -1,7 +1,7 @@
-"""Predicts when a disk is full, by a least squares line through a day of its free space. Pure.
+"""Predicts when a disk will be full, by fitting a least squares line to one day of its free space. Pure.
 
-Less than a day says nothing, because disks fill by day and retention frees them at night. The line does not
-continue where retention will end the growth.
+A shorter period would mislead, because disks fill during the day and retention frees space at night. The trend is not
+extrapolated beyond the point at which retention will stop the growth.
 """
 
 from __future__ import annotations

@@ -4,13 +4,13 @@
       00000000000000000000-0000000000.checkpoint    the voters, feature levels and users to begin with
     meta.properties            in each: cluster, node, and an id of its own
 
-They are made in this order. meta.properties comes last, once all else is durable: a directory that has it is formatted,
-one that was interrupted before is formatted again. Of several directories the metadata directory comes last: once it is
-formatted, all are.
+The files are created in this order. meta.properties is written once everything else is durable, so its presence marks a
+directory as formatted. If formatting is interrupted earlier, it is repeated. The metadata directory is formatted after
+all other directories, so its meta.properties shows that the whole node is formatted.
 
-Below metadata.version 4.4 the snapshot has the voters alone, and is written only for a dynamic quorum. The levels and
-users are in bootstrap.checkpoint then, in each directory: releases before 4.4 look there. Counterpart: kafka-storage
-format, Formatter, DynamicVoters (KIP-631, KIP-853).
+Below metadata.version 4.4, the snapshot contains only the voters, and is written only for a dynamic quorum. The feature
+levels and users then go into a bootstrap.checkpoint file in each directory, where releases before 4.4 expect them.
+Counterpart: kafka-storage format, Formatter, DynamicVoters (KIP-631, KIP-853).
 """
 
 from __future__ import annotations
@@ -53,8 +53,10 @@ class FormatError(Exception):
 
 
 class FormatOptions(NamedTuple):
-    """The flags of kafka-storage format. `features` are "name=level", `initial_controllers`
-    "id@host:port:directory,..."."""
+    """The options of `kafka-storage format`.
+
+    Each entry of `features` has the form "name=level". `initial_controllers` has the form "id@host:port:directory,...".
+    """
 
     cluster_id: str
     ignore_formatted: bool = False
@@ -153,7 +155,9 @@ def _unformatted_directories(
 ) -> list[str]:
     """Returns the directories that have no meta.properties.
 
-    Raises FormatError unless the files of the others are of this node and cluster."""
+    Raises FormatError if an already formatted directory belongs to another node or cluster, or if `ignore_formatted` is
+    not set and any directory is formatted.
+    """
     formatted = [directory for directory in directories if files.exists(f"{directory}/{META_PROPERTIES}")]
     for directory in formatted:
         try:
@@ -172,7 +176,10 @@ def _unformatted_directories(
 
 
 def initial_voters(config: NodeConfig, options: FormatOptions, random: Random) -> VoterSet | None:
-    """Returns the voters with which the metadata directory is to begin; None if they are static, or not known yet."""
+    """Returns the initial voters to write into the metadata directory.
+
+    None if the quorum is static, or if the node will learn the voters later.
+    """
     flags = (options.standalone, options.initial_controllers is not None, options.no_initial_controllers)
     if sum(flags) > 1:
         raise FormatError("Only one of --standalone, --initial-controllers and --no-initial-controllers can be given.")

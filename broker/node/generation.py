@@ -23,8 +23,9 @@ class NodeGeneration:
         self._image = image
 
     def __call__(self) -> str:
-        """Returns the id of the restore that this node's data comes from. A node that had no metadata adopts the
-        generation of the first metadata that it receives.
+        """Returns the node's generation: the id of the restore from backup that its data comes from.
+
+        A node that started without metadata takes the generation from the first metadata that it receives.
         """
         if self._known == UNKNOWN and self._log.end_offset > 0:
             # Beyond the gap, a missing setting proves nothing: Apache Kafka drops the settings that it does not know.

@@ -71,7 +71,9 @@ class HealthMonitor:
 
     def should_ask_elsewhere(self, connection: Connection) -> bool:
         """Whether the client should look for coordinators on another broker, because this one is cut off and impaired.
-        Being impaired proves that other brokers are running and have newer metadata.
+
+        Only a working controller can declare this broker impaired, so other brokers must be running with newer
+        metadata.
         """
         return self.redirect.applies_to(connection) and self.is_impaired
 
@@ -117,8 +119,10 @@ class HealthMonitor:
     def _find_impaired_brokers(self) -> set[int]:
         """Returns the brokers that consumers should not be sent to as read replicas.
 
-        The controller's decision arrives after the leaderships that it moves, and a consumer keeps its read replica for
-        minutes. So this broker's own probes count too: if they are wrong, a consumer only reads from the leader.
+        These are the broker that the controller has declared impaired, the brokers that fail this broker's own probes,
+        and all brokers on the same machines. The probes count because the controller's decision arrives only after it
+        has moved the leaderships, and a consumer keeps its read replica for minutes. A wrong probe does little harm:
+        the consumer just reads from the leader.
         """
         impairment = self._broker.lifecycle.impairment
         found = self._probes.find_closed_peers() | (set() if impairment is None else {impairment.node})
@@ -164,8 +168,10 @@ class HealthMonitor:
         self._failing_disks = {path: slow_s for path, slow_s in self._failing_disks.items() if slow_s > since_s}
 
     def _may_have_missed_metadata(self) -> bool:
-        """Whether this broker has recently heard from neither the quorum leader nor its followers. This becomes true
-        earlier than `_is_cut_off`: before another broker can have taken over, or soon after.
+        """Whether this broker has recently heard from neither the quorum leader nor its followers.
+
+        This is an earlier warning than `_is_cut_off`. It becomes true before, or shortly after, another broker could
+        have taken over this broker's partitions.
         """
         is_silent = self._raft.leader_silence_s >= self._services.config.broker_session_timeout_ms / 1000 / 2
         return is_silent and self._has_lost_followers()
@@ -176,8 +182,9 @@ class HealthMonitor:
         return impairment is not None and self.is_impaired and not impairment.can_follow
 
     def _find_unneeded_replicas(self) -> set[Replica]:
-        """Returns the replicas on failing disks whose ISR is large enough without them. They stop following, because a
-        failing disk may finish a sync now and then and so rejoin the ISR.
+        """Returns the replicas on failing disks whose ISR is large enough without them.
+
+        These replicas must stop fetching. Otherwise an occasional successful sync would let them rejoin the ISR.
         """
         unneeded: set[Replica] = set()
         if not self._failing_disks:

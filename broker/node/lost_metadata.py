@@ -40,8 +40,9 @@ def problem_with_lost_metadata(
     """Returns an error message if a controller must not start because these directories have topics but no metadata
     log. Otherwise returns None.
 
-    With `begins_quorum` its operator says that it is one of the first voters. Otherwise the configuration tells whether
-    others may have the metadata.
+    `begins_quorum` means that the operator has declared this controller an initial voter of a new quorum. Without that
+    flag, only a single-node cluster and a ZooKeeper-mode directory are refused, because in other cases the controller's
+    peers may still have the metadata.
     """
     if not config.is_controller:
         return None

@@ -1,10 +1,12 @@
-"""Keeps controllers that have all lost their disks from creating an empty cluster in place of one that has a backup.
+"""Prevents controllers that have all lost their disks from creating an empty cluster while a backup of the old one
+exists.
 
 A controller without metadata still votes, and follows a leader, so that one lost disk of a running cluster needs no
 restore. It starts an election only once it has seen that there is no backup.
 
-A node that is a whole cluster by itself and was formatted on purpose may start empty, and its backup is then fenced. It
-waits only for a backup that names several brokers, because its empty metadata would stop those that still run.
+A single-node cluster that was formatted on purpose may start empty. It is then fenced from the existing backup, and
+cannot overwrite it. But if that backup lists several brokers, the node waits, because its empty metadata would stop any
+of those brokers that are still running.
 """
 
 from __future__ import annotations
@@ -39,8 +41,10 @@ _REMEDY: Final = (
 async def allow_new_cluster_without_backup(
     url: str, config: NodeConfig, quorum: QuorumMember, environment: Environment
 ) -> None:
-    """Lets a controller without metadata create a new cluster once it is known that no backup is in the way. Keeps
-    checking until then, or until the node receives metadata. Raises StartupError for an invalid URL.
+    """Allows a controller without metadata to create a new cluster, once it has checked that there is no backup that
+    should be restored instead.
+
+    Keeps checking until then, or until the node receives metadata. Raises StartupError for an invalid URL.
     """
     try:
         location = parse_url(url)

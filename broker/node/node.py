@@ -155,7 +155,10 @@ class Node:
     # ---- up
 
     def keep_beside(self, work: Coroutine[Any, Any, None]) -> None:
-        """Runs `work` until the node is down. Its exception is a fault of the node."""
+        """Runs `work` as a background task until the node shuts down.
+
+        If the task raises an exception, the node fails.
+        """
         task = asyncio.ensure_future(work)
 
         def on_end(_: object) -> None:
@@ -172,7 +175,8 @@ class Node:
     async def start(self) -> None:
         """Starts the node, and returns once requests will be answered.
 
-        After StartupError, StorageError or OSError the node is down again."""
+        If the start fails, the node is stopped again before StartupError, StorageError or OSError is raised.
+        """
         try:
             await self._start()
         except _REFUSALS as error:
@@ -368,14 +372,17 @@ class Node:
         self.broker.server.serve_clients()
 
     async def _read_settings(self) -> None:
-        """Replays the metadata, for the steps of a start that need the topics' settings before they are published."""
+        """Replays the metadata log and loads the topics' settings early, for the startup steps that need them before
+        the first metadata image is published.
+        """
         await self._unless_failed(self._until_replayed())
         self.dynamic_config.take(self.quorum.loader.image)
         self.broker.replica_publisher.foresee(self.quorum.loader.image)
 
     async def _register(self, incarnation: Uuid, *, is_clean: bool) -> None:
-        """Registers the broker with the controller, and reports which logs provably lost no records. Partitions with a
-        single replica then accept the loss of any missing records at the end of their logs.
+        """Registers the broker with the controller, and reports which logs provably lost no records.
+
+        If a partition's only replica has lost records at the end of its log, the log then continues without them.
         """
         broker = self.broker
         loader = self.quorum.loader
@@ -398,10 +405,11 @@ class Node:
             await executor.run(accept_lost_ends, self.directories, lost_ends, self._environment.clock.wall_ms())
 
     async def _until_registered(self, incarnation: Uuid) -> None:
-        """Waits until the metadata has this incarnation's registration.
+        """Waits until the metadata contains the broker registration of this process (`incarnation`).
 
-        Earlier metadata applied to the previous incarnation, which may have lost unsynced records. A broker that kept
-        leading in those epochs would diverge from its followers within one epoch.
+        Earlier metadata was meant for the broker's previous process, whose unsynced records may be lost. If the broker
+        resumed leading in those old leader epochs, it could write different records than its followers have for the
+        same epoch and offset.
 
         Raises RegistrationError or UnsupportedMetadataError.
         """
@@ -431,8 +439,9 @@ class Node:
     async def _until_replayed(self) -> None:
         """Waits until the metadata log is replayed.
 
-        Raises RegistrationError if no controller answers for as long as a registration may take. Without one, nothing
-        is known to be committed."""
+        The replay needs an active controller, which says how much of the log is committed. Raises RegistrationError if
+        none responds within initial.broker.registration.timeout.ms.
+        """
         clock, timeout_s = self._environment.clock, self._config.initial_broker_registration_timeout_ms / 1000
         begun_s = clock.monotonic()
         replayed = asyncio.ensure_future(self._until_loaded(lambda: self.quorum.loader.is_replayed))
@@ -681,7 +690,10 @@ class Node:
             raise StorageError(failure.directory, f"{failure.message}. {advice}")
 
     def _take_disk_failure(self, error: BaseException | None) -> bool:
-        """Turns a failed sync in an earlier step of the stop into a fault, so that the stop is not marked as clean."""
+        """Records a disk failure during shutdown as a node fault, so that the shutdown is not marked as clean.
+
+        Returns whether `error` was a disk failure.
+        """
         if isinstance(error, StorageError) and is_disk_failure(error):
             self._on_fault(error)
             return True

@@ -200,9 +200,10 @@ def server_limits(config: NodeConfig) -> ServerLimits:
 
 
 def connection_limits(config: NodeConfig, addresses: Mapping[str, frozenset[str]]) -> ConnectionLimits:
-    """Returns the limits of connections.
+    """Returns the connection limits from the configuration, capped by the process's limit on file descriptors.
 
-    `addresses` has the addresses of the hosts in max.connections.per.ip.overrides."""
+    `addresses` maps each host in max.connections.per.ip.overrides to its IP addresses.
+    """
     overrides = config.max_connections_per_ip_overrides
     room = connections_max(raise_descriptor_limit())
     # Connections waiting for a slot use descriptors too.

@@ -56,8 +56,9 @@ class NodeLogs:
             environment.files, config.log_dirs, settings=settings, spaces=self.spaces, new_uuid=environment.random.uuid
         )
         self._metadata_directories = self.directories
-        """The log directories that include the metadata log's. This is `directories`, unless metadata.log.dir is
-        outside log.dirs.
+        """The `LogDirectories` object that manages the metadata log's directory.
+
+        It is the same object as `directories`, unless metadata.log.dir is outside log.dirs.
         """
         self.cluster_id = ""
         self.previous_broker_epoch = NO_EPOCH
@@ -65,10 +66,14 @@ class NodeLogs:
         self.is_loaded = False
         self.close_failure: StorageError | None = None
         self.has_load_failure = False
-        """Whether a disk has failed during the load, even if the load was then given up."""
+        """Whether a disk failed while the logs were being loaded, even if loading was then cancelled."""
 
     async def open(self, down: AsyncExitStack) -> None:
-        """Locks the directories and reads their identity. `down` releases the locks that `close` does not cover."""
+        """Locks the directories and reads their identity.
+
+        If the metadata directory is outside log.dirs, the release of its lock is registered with `down`. `close`
+        releases the other locks.
+        """
         config, environment = self._config, self.environment
         await environment.executor.run(self.directories.open)
         self.cluster_id = self.directories.verify_identity(None, config.node_id)
@@ -152,7 +157,10 @@ class NodeLogs:
 
 
 def is_disk_failure(error: BaseException | None) -> bool:
-    """Whether the error may come from a failed write or sync, after which the page cache proves nothing."""
+    """Whether the error may come from a failed write or sync.
+
+    After such a failure, data in the page cache may never reach the disk.
+    """
     return isinstance(error, StorageError | OSError) and not isinstance(error, TransientStorageError | CorruptLogError)
 
 

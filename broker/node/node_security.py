@@ -64,8 +64,10 @@ class _SecuredListener:
         self.outgoing: Outgoing | None = None
         self.is_between_brokers = False
         self.load_controller_state: Callable[[dict[str, str]], TlsState | None] | None = None
-        """A function that loads the listener's TLS state if the node has no `incoming` side for it. It is set only for
-        the listener through which the node reaches other controllers.
+        """A function that loads the TLS keys and certificates for outgoing connections, if this node does not itself
+        accept connections on the listener.
+
+        It is set only for the listener through which the node reaches other controllers.
         """
         self.controller_state: TlsState | None = None
         """The TLS keys and certificates with which the node connects to controllers."""
@@ -112,7 +114,9 @@ class _SecuredListener:
 
     @property
     def stores(self) -> Stores | None:
-        """The contents of the stores, if they were loaded for incoming connections."""
+        """The contents of the key and trust stores that are used for incoming connections, or None if there are
+        none.
+        """
         tls_state = None if self.incoming is None else self.incoming.tls_state
         return None if tls_state is None else tls_state.stores
 
@@ -155,7 +159,9 @@ class NodeSecurity:
     def _check_between_brokers(self) -> None:
         """Raises CredentialsError if brokers with these keys and certificates would not accept each other.
 
-        A node that is alone in its quorum may have no need of that. Apache Kafka does not start then, either."""
+        Apache Kafka also refuses to start in that case. The check is skipped for a single-node cluster, which may never
+        connect to another broker.
+        """
         secured = self._secured.get(self._config.inter_broker_listener_name)
         if secured is None or secured.incoming is None or is_single_node(self._config):
             return

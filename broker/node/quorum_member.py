@@ -112,9 +112,11 @@ class MajorityMonitor:
 
 
 class QuorumMember:
-    """This node as a member of the quorum.
+    """This node's membership in the metadata quorum, as a voter or an observer.
 
-    `open` reads the disk and `start` takes part. Publishers are installed in between or later."""
+    `open` loads the metadata log from disk, and `start` joins the quorum. Metadata publishers can be installed any time
+    after `open`.
+    """
 
     def __init__(
         self,
@@ -146,10 +148,11 @@ class QuorumMember:
         self.requests: ControllerRequests | None = None
 
     async def open(self, cluster_id: str, directory_id: Uuid, incarnation: Uuid, endpoints: list[Endpoint]) -> None:
-        """Reads the metadata log and makes all parts.
+        """Reads the metadata log, and creates the quorum's components without starting them.
 
-        `endpoints` say where this node's controller is reached, if it has one. `incarnation` is the id of this
-        process."""
+        `endpoints` are the listeners of this node's controller, if it has that role. `incarnation` is the id of this
+        process.
+        """
         config, environment = self._config, self._environment
         clock, executor, files = environment.clock, environment.executor, environment.files
         directory = config.metadata_log_dir
@@ -310,8 +313,9 @@ class QuorumMember:
     def _register_controller(self) -> None:
         """Registers the controller as soon as the metadata.version is known.
 
-        Where this node is a broker as well, it publishes nothing before the broker is registered, so that both records
-        are synced together."""
+        On a node that is also a broker, this does not wait for the first published image, which comes only after the
+        broker's registration. The two registration records can then be synced together.
+        """
         if self._registrar is None or self._registrar.has_begun:
             return
         features = self.loader.features

@@ -102,7 +102,9 @@ class RefusalMonitor:
 
     def _find_iterations(self, key: RefusalKey) -> dict[str, int] | None:
         """Returns the SCRAM iteration count per mechanism for the user of a failed login, or None for another kind of
-        refusal. The counts determine which command gives the user a new password.
+        refusal.
+
+        The command that is suggested for resetting the user's password depends on these counts.
         """
         if key.kind is not RefusalKind.LOGIN:
             return None

@@ -8,20 +8,20 @@ directory, and either one is a *proof* that a log is complete:
   unsynced writes are still there.
 - The topics that are synced before each acknowledgement.
 
-A missing or unreadable file proves nothing. A proof names one broker epoch, that is, one registration with the
-controller, which ignores it for any other. So a start that fails before its registration cannot hide an earlier power
-failure.
+A missing or unreadable file proves nothing. A proof is valid for one broker epoch, that is, one registration with the
+controller. The controller ignores a proof for any other epoch. So a start that fails before its registration cannot
+hide an earlier power failure.
 
 A start can be killed too, so it writes the file at each of these steps:
 
 | step                                     | the file then proves                                                |
 |------------------------------------------|---------------------------------------------------------------------|
-| before the mark of a clean stop is taken | what that mark did                                                  |
-| after a recovery                         | what this start has verified, without the logs that it found short  |
+| before removing the clean shutdown file  | that the previous shutdown was clean                                |
+| after a recovery                         | what this start has verified, except for logs that lost records     |
 | after the registration                   | that the page cache has all writes of the new epoch                 |
 
-The first two also name this process, in case it is killed after its registration but before it learns the new epoch.
-After a failure of any disk, the file is removed and not written again.
+In the first two steps the file also identifies this process, in case it is killed after its registration but before it
+learns the new epoch. After a failure of any disk, the file is removed and not written again.
 """
 
 from __future__ import annotations
@@ -81,7 +81,10 @@ class RunState(msgspec.Struct, frozen=True, omit_defaults=True):
     page_cache_id: str | None
     synced: SyncedTopics
     damaged: tuple[TopicPartition, ...] = ()
-    """The logs in which an earlier start found a loss. Its recovery may have removed the traces."""
+    """The logs in which an earlier start found that records were lost.
+
+    They are listed here because that start's recovery may have removed the evidence.
+    """
     pending: PendingRegistration | None = None
     crashes_ms: tuple[int, ...] = ()
     """The times of the unclean starts since the last clean stop. They play no part in deciding which logs are
@@ -93,8 +96,11 @@ _NO_PROOF: Final = RunState(-1, None, SyncedTopics())
 
 
 def _resolve_registration(state: RunState, registration: BrokerRegistration | None) -> RunState:
-    """Corrects the state of a process that was killed after the controller had registered it, but before it could store
-    its new epoch. Returns the state that it would have stored, or any other state unchanged."""
+    """Returns the run state with the broker epoch from `registration`, if the previous process was killed after it had
+    registered but before it could store that epoch.
+
+    Otherwise returns `state` unchanged.
+    """
     if state.pending is None or registration is None or state.pending.incarnation != registration.incarnation_id:
         return state
     return RunState(registration.epoch, state.pending.page_cache_id, SyncedTopics())
@@ -161,10 +167,12 @@ class RunStateFile:
                 self._previous[directory.path] = msgspec.json.decode(data, type=RunState)
 
     async def find_intact_logs(self, image: MetadataImage, shortened: set[TopicPartition]) -> IntactLogs | None:
-        """Returns the logs that provably lost nothing, or None without a proof. Call this once the logs are recovered.
+        """Returns the logs that provably lost no records, or None if the previous run left no usable evidence. Call
+        this once the logs are recovered.
 
-        The caller already knows that the `shortened` logs have lost records. The result is also stored, so that the
-        next start comes to the same one if this start is killed."""
+        `shortened` lists the logs that are already known to have lost records. The result is also stored, so that the
+        next start reaches the same result if this start is killed.
+        """
         # The file is rewritten only after a topic's setting has changed, so the setting must agree with it.
         synced = set(filter(self._is_synced, image.topics.by_name))
         try:

@@ -23,8 +23,10 @@ MEMORY_HIGH: Final = 0.7
 the rest.
 """
 NEW_PRODUCERS_HIGH_PER_S: Final = 2.0
-"""The rate of new producer ids that counts as high. Each producer stays in memory for a day, so this rate takes about
-70 MB, or more if they use several partitions.
+"""The rate of new producer ids that counts as high.
+
+Each producer's state stays in memory for a day, so this rate uses about 70 MB, or more if the producers write to
+several partitions.
 """
 CONNECTION_BYTES: Final = 28 * 1024
 NAMED_SHARE_MIN: Final = 0.1

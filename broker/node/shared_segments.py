@@ -1,8 +1,9 @@
-"""Remembers that a broker's cluster shares its remote segments with another one.
+"""Remembers that a broker's cluster shares its remote segments with another cluster.
 
-A fenced cluster deletes no remote segments, because the owner of its backup reads them too. That state ends with
-another backup URL, or with none, but the segments are still shared. So each broker keeps a file with the URL. It is
-removed when the cluster owns that backup again, or by the operator once the other cluster is gone.
+When another cluster has taken over this cluster's backup, both read the same remote segments, so this cluster must not
+delete any. If the backup URL is then changed or removed, the takeover is no longer visible, but the segments are still
+shared. So each broker keeps a file with the old URL. The file is removed when this cluster owns that backup again, or
+by the operator once the other cluster is gone.
 """
 
 from __future__ import annotations

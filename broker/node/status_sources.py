@@ -61,7 +61,10 @@ def broker_sources(node: Node) -> StatusSources:
 
 
 def _source(status: Status[T], read: Callable[[], T | None]) -> tuple[Status[T], Callable[[], object]]:
-    """Lets the type checker compare a source with the type of its status."""
+    """Returns its arguments as a pair.
+
+    It exists so that the type checker verifies that `read` returns the type of `status`.
+    """
     return status, read
 
 

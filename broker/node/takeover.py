@@ -5,9 +5,9 @@
     __cluster_metadata-0/         with the snapshot of the old cluster's metadata
     migrated-metadata             the name of the snapshot: all of the above is done
 
-They are made in this order. All directories get an identity first, and that of the metadata log is finished last: that
-marks the conversion as complete, and an interrupted one is repeated. Until the migration is final an old broker can
-still start on the directories.
+The files are created in this order. First every directory gets its meta.properties.migrated. The metadata directory is
+converted last, which marks the whole conversion as complete. An interrupted conversion is repeated. Until the migration
+is final an old broker can still start on the directories.
 """
 
 from __future__ import annotations
