@@ -3,15 +3,17 @@
 A child process does the work (`commands/cluster_file/for_node.py`), so the node never loads the YAML and schema
 libraries. Every broker applies the file, because any may be the first to start.
 
-A broker without records reports ready only afterwards. One with records never waits, so that a bad file cannot keep
-data offline. A formatted directory is not data: a restart must not make a new cluster ready without its file.
+A broker that has no user topics reports ready only after it has applied the file. This also holds if its directories
+are already formatted, so a restart cannot make a new cluster ready without the file. A broker that has user topics
+never waits, so that a bad file cannot keep data offline.
 
-Afterwards the broker changes nothing more. It only compares again when the file is edited, or when `barnabas apply` may
-have made what was missing, so that the state which it reports stays true.
+Once the file has been applied, the broker makes no further changes. To keep its reported status accurate, it compares
+the file with the cluster again when the file is edited. While the two differ, it also compares them after metadata
+changes, because someone may have run `barnabas apply`.
 
-An empty broker in a cluster with topics waits for one attempt. With `--processes`, only the first node applies the
-file. All ready lines wait for it, but only its own `/readyz` does. A new cluster creates users and ACLs before it
-checks the schemas, because the registry may need them.
+An empty broker that joins a cluster with topics waits for only one attempt. With `--processes`, only the first node
+applies the file. Every node's ready line waits for that, but the other nodes' `/readyz` does not. A new cluster creates
+users and ACLs before it checks the schemas, because the registry may need them.
 """
 
 from __future__ import annotations
@@ -78,11 +80,14 @@ class ClusterFile:
         self._modified: dict[str, int | None] = {self._file: None}
         """The modification times of the file and its schemas at the last attempt."""
         self._compared: object = None
-        """The parts of the metadata that the file can declare, as they were at the last attempt to apply or compare
-        it.
+        """The parts of the metadata that a cluster file can declare, as of the last attempt to apply the file or
+        compare it with the cluster.
         """
         self._is_new = self._is_enabled and not _has_records(config, environment)
-        """Whether an empty cluster is waiting for the file. Until `start`, an empty broker has to assume so."""
+        """Whether the cluster is new and still waits for the cluster file to be applied.
+
+        Until `start` has checked the metadata, a broker without user topics assumes that the cluster is new.
+        """
         if self._is_new:
             node.pending_startup = f"{self._file} is not applied yet"
         self._publish(ApplyReport(problems=["the broker is starting"], is_temporary=True))
@@ -154,8 +159,8 @@ class ClusterFile:
                 pause_s = 0.0  # Someone has edited the file, and probably applies it next.
 
     async def _until_outdated(self, report: ApplyReport) -> None:
-        """Waits until the file is edited or, if it is not fully applied, until the metadata changes or `RETRY_MAX_S`
-        passes.
+        """Waits until the cluster file must be compared with the cluster again. That is when the file is edited. If the
+        file is not fully applied, a metadata change or the timeout `RETRY_MAX_S` also ends the wait.
 
         The time limit is needed because this broker may have no replica of the schema registry's topic, and so miss its
         changes.

@@ -34,7 +34,8 @@ def problem_without_processes(config: NodeConfig, files: Files) -> str | None:
 def problem_with_processes(first: NodeConfig, files: Files, *, begins_quorum: bool = False) -> str | None:
     """Returns an error message if the directories contain data from a node without `--processes`.
 
-    `first` is the first node's configuration. `begins_quorum` is as in `problem_with_lost_metadata`.
+    `first` is the first node's configuration. `begins_quorum` means that the operator has declared that node an initial
+    voter of a new quorum.
     """
     folders = _directories(first)
     if not any(_is_formatted(files, folder) for folder in folders):

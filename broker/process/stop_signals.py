@@ -70,9 +70,10 @@ def stop_signals() -> list[signal.Signals]:
 
 
 def leave_on_signals() -> None:
-    """Makes signals exit immediately, for the time before anything is open.
+    """Installs handlers that exit immediately on a stop signal, for the early phase of startup when nothing is open
+    yet.
 
-    PID 1 in a container receives only signals for which it has a handler.
+    The default action is not enough, because PID 1 in a container receives only signals for which it has a handler.
     """
     for number in stop_signals():
         signal.signal(number, lambda *_: os._exit(0))
