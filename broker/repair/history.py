@@ -44,10 +44,14 @@ class Difference(msgspec.Struct, frozen=True, gc=False):
     """The hash of each broker's record, when it was last read."""
     found_ms: int
     search_end: int | None = None
-    """The offset up to which the log must still be compared before the difference ends. None while `offset` differs."""
+    """The offset up to which the log must be compared with the other replicas before the difference counts as resolved.
+
+    None while the records at `offset` still differ.
+    """
     search_offsets: dict[int, int] = {}
-    """The offset at which the comparison up to `search_end` continues, by the other broker's id. A new difference
-    interrupts it.
+    """For each other broker, the offset at which the comparison up to `search_end` will resume.
+
+    Finding a new difference interrupts that comparison.
     """
 
     @property
@@ -104,8 +108,10 @@ class History(msgspec.Struct):
     differences: dict[str, Difference] = {}
     """The known differences between replicas, by partition name."""
     choices: Choices = ()
-    """The latest choice between differing replicas of each partition. It is kept as long as the topic exists, because
-    the backup can return to an earlier point, or be off for a while.
+    """For each partition whose replicas differed, the operator's latest choice of which records to keep.
+
+    A choice is stored as long as the topic exists, because the backup may need it later: the backup can be reset to an
+    earlier point, or be disabled for a while.
     """
 
     def recent_repairs(self, now_ms: int) -> list[Repair]:

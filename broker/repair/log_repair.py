@@ -163,7 +163,9 @@ class LogRepair:
 
     async def _compare_doubts(self, segment: Segment, doubts: Sequence[Defect], peers: Peers) -> None:
         """Compares the committed batches in suspicious ranges with an in-sync replica, and sets `difference` if records
-        differ. Unlike filling, this also works where the other replica's batches have other boundaries.
+        differ.
+
+        The comparison works even if the other replica has split the records into batches differently.
         """
         batches = await self._lane.run(
             lambda: [each for doubt in doubts for each in read_intact_batches(segment, doubt)]
@@ -195,10 +197,13 @@ class LogRepair:
             log.replace_lost_segment(segment, holes[0], self._manager.clock.wall_ms())
 
     async def rebuild_epochs(self) -> None:
-        """Rebuilds the log's leader epochs from its batches, without those above the partition's current one.
+        """Rebuilds the log's leader epoch cache from its batches, leaving out epochs above the partition's current
+        leader epoch.
 
-        Damage explains one such batch. Several suggest another history, and without its epochs this replica would
-        count as in sync. So another replica must have the same records. Raises OtherRecordsError and NoSourceError."""
+        A single batch with such an epoch can be explained by damage. Several suggest that the log has diverged, and
+        dropping their epochs would hide that. In that case an in-sync replica must first confirm the records. Raises
+        OtherRecordsError if its records differ, and NoSourceError if no replica can confirm them.
+        """
         log = self._log
         epoch_max = self._replica.state.leader_epoch
         batches = (batch for each in list(log.segments) for batch in each.intact_batches(0))
@@ -263,7 +268,9 @@ class LogRepair:
     async def _fetch(self, segment: Segment, defect: Defect, peers: Peers, copy: SegmentCopy | None) -> None:
         """Fetches the batches that belong in the place of the defect, and appends them to `copy`, if one is given.
 
-        Raises NoSourceError if other replicas lack them. Unless the log is compacted, a part of a hole is enough."""
+        Raises NoSourceError if other replicas lack them. Fetching only some of the missing batches counts as success,
+        except in a compacted log.
+        """
         log = self._log
         size = 0
         start_offset = max(defect.start_offset, log.log_start_offset)
@@ -289,15 +296,17 @@ class LogRepair:
             raise NoSourceError(problem)
 
     def _correct_epochs(self, batches: Sequence[RecordBatch]) -> None:
-        """Moves the start of a leader epoch back to a fetched batch. If the epoch's first batch was damaged, recovery
-        has recorded too late a start.
+        """Corrects the start offsets in the leader epoch cache from the fetched batches.
+
+        If an epoch's first batch was damaged, recovery has recorded a start offset that is too high.
         """
         for each in batches:
             self._log.leader_epochs.lower_start(each.partition_leader_epoch, each.base_offset)
 
     def _has_expected_epoch(self, batch: RecordBatch) -> bool:
-        """Whether a fetched batch agrees with this log's leader epochs. If not, the next check would suspect it
-        again.
+        """Whether a fetched batch agrees with this log's leader epochs.
+
+        A batch that disagrees is useless as a replacement, because the next check would report it as suspect.
         """
         epochs = self._log.leader_epochs
         return batch.magic < CURRENT_MAGIC or not epochs.contradict(batch.last_offset, batch.partition_leader_epoch)

@@ -30,7 +30,10 @@ class OfflineLeaders:
         self._manager = manager
         self._assign_directory = assign_directory
         self._requested: dict[tuple[Uuid, TopicPartition], Uuid] = {}
-        """The handovers that the metadata does not show yet, each with the replica's real directory."""
+        """The partitions whose leadership this broker has asked to give up, until the metadata shows the change.
+
+        Each maps to the id of the directory that really holds the replica.
+        """
 
     def hand_over(self) -> None:
         """Gives up the leadership of each offline log that has a successor. Call this periodically.

@@ -68,9 +68,10 @@ class Peers:
         It yields lists of batches. With `allows_gaps`, it also yields a `range` for offsets that are damaged on the
         brokers that might have them. Any other failure raises NoSourceError.
 
-        A broker that skips offsets may have lost them, so they are skipped only if all brokers do. In a compacted log,
-        gaps are normal, and replicas must not be mixed needlessly: the first broker decides, and the next one is asked
-        only where the first has damage."""
+        Offsets that one broker lacks are skipped only if all brokers lack them, because that broker may have lost them.
+        A compacted log is different: gaps are normal, and batches from several replicas should not be mixed. There the
+        first broker's response is used, and the next broker is asked only where the first has damage.
+        """
         is_compacted = self._replica.log.may_have_gaps
         while offset < end_offset:
             problems = []

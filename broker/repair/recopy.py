@@ -5,13 +5,13 @@
 | `LogRecopy`          | It lacks tombstones or markers that the leader removed. | is out of sync | is deleted    |
 | `DifferentLogRecopy` | The operator has chosen the leader's records.           | stays in sync  | becomes stray |
 
-The first happens after a follower's disk was returned to an old snapshot. If it simply caught up, it would keep deleted
-keys and open transactions forever. `broker/replication/removed_tombstones.py` finds such followers. If such a log
-also has other records than another replica, it becomes stray too.
+`LogRecopy` is needed after a follower's disk was restored from an old snapshot. If that follower simply caught up, it
+would keep deleted keys and open transactions forever. `broker/replication/removed_tombstones.py` finds such followers.
+If the old log also differs from another replica, it is kept as a stray log instead of being deleted.
 
-An election may still need the old log, so that stays until the copy is synced and has reached the leader's high
-watermark. The copy's folder is named like a deleted log, so any start, also of Apache Kafka, removes an unfinished
-copy.
+An election may still need the old log, so the old log is kept until the copy is synced and has reached the leader's
+high watermark. The copy's folder is named like a deleted log, so the next start of Barnabas or Apache Kafka removes an
+unfinished copy.
 """
 
 from __future__ import annotations
@@ -151,9 +151,9 @@ class DifferentLogRecopy(LogRecopy):
     """Copies the leader's log to replace a follower's log that has different records. The follower keeps fetching into
     its old log meanwhile, so the ISR does not shrink, and writes with acks=all continue.
 
-    The leader counts on every offset that this follower has reported, but serves the copy only committed ones. So the
-    fetching pauses at the end, and the copy takes the rest from the old log. That is right for the records that have
-    arrived since the copy began, because they are from the same leader and epoch.
+    The copy can fetch only committed records, but the leader relies on this follower having every offset that it has
+    acknowledged. So at the end the fetching pauses, and the remaining records are copied from the old log. This is safe
+    for the records that arrived after the copy began, because they came from the same leader in the same epoch.
     """
 
     def __init__(self, manager: ReplicaManager, replica: Replica, replace_log: ReplaceLog, known_offset: int) -> None:

@@ -1,7 +1,8 @@
-"""Runs the copies that `barnabas cluster keep-replica` requests, one at a time. A follower copies the leader's log
-(`recopy.py`). The leader copies those of its records that tiered storage lacks into a stray log.
+"""Runs the copies that `barnabas cluster keep-replica` requests, one at a time. A follower replaces its log with a copy
+of the leader's (`recopy.py`). The leader saves its records that are not in tiered storage in a stray log.
 
-Only the choice is stored. After a restart, the old log or the complete copy is in place, and the command asks again.
+The operator's choice is stored, but the progress of a copy is not. After a restart, either the old log or the complete
+copy is in place, and the command repeats its request.
 """
 
 from __future__ import annotations

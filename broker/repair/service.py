@@ -68,7 +68,10 @@ def _has_impossible_epoch(replica: Replica) -> bool:
 
 
 def _describe_accepted(log: Log) -> str:
-    """Describes the lost offset ranges that the log continues without, except those that retention has passed."""
+    """Describes the lost offset ranges whose loss the log has accepted.
+
+    Ranges below the log start offset are left out.
+    """
     losses = [each for each in log.damage.accepted if log.log_start_offset <= each.end_offset]
     return "; ".join(f"the partition continues without {each}" for each in losses)
 
@@ -99,16 +102,18 @@ class RepairService:
         self._slots = asyncio.Semaphore(ATTEMPTS_AT_ONCE)
         self._checked_until_s: dict[tuple[TopicPartition, int], float] = {}
         self._lagging: set[tuple[TopicPartition, int]] = set()
-        """The partitions and offsets that followers were fetching at the last survey, although the log had more
-        records.
+        """The partition and fetch offset of each follower that was behind the log end at the last `survey`.
+
+        A follower that is still at the same offset in the next survey may be stuck at a damaged batch.
         """
         self._read: dict[TopicPartition, None] = {}
-        """The logs whose last read is to be checked, in order."""
+        """A queue of the logs whose most recently read offset is still to be checked for damage."""
         self._gaps: set[tuple[TopicPartition, int]] = set()
         self._missing: dict[str, str] = {}
         self.differences: dict[Replica, int] = {}
-        """The offset at which a repair found intact records that differ from another replica's, by replica. The
-        comparison takes over once it can read that offset on both sides.
+        """The offset at which a repair found intact records that differ from another replica's, by replica.
+
+        The `comparison` package takes over once it can read that offset on both replicas.
         """
         self._is_stopped = False
         self.repairs = 0

@@ -1,8 +1,8 @@
-"""Decides which logs continue by themselves without their first or last segments (storage/damage/lost_ends.py).
+"""Decides which logs may automatically accept the loss of their first or last segments (storage/damage/lost_ends.py).
 
-A lost end is given up only while the node starts, because committed offsets and transactions may refer to it. The
-broker's registration then does not list that log as intact (broker/node/run_state.py). So the controller stores a loss,
-and the coordinators adjust transactions and offsets as after a power failure.
+The loss of a log's last segments is accepted only while the node starts, because committed offsets and transactions may
+refer to those records. The broker's registration then does not list that log as intact (broker/node/run_state.py). So
+the controller records a data loss, and the coordinators adjust transactions and offsets as after a power failure.
 """
 
 from __future__ import annotations

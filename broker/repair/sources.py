@@ -10,7 +10,11 @@ from storage.log import Log
 
 
 class Content(NamedTuple):
-    """How much of an offset range a replica has. A greater tuple is better, because fewer records may mean a loss."""
+    """How much of an offset range a replica has.
+
+    Instances compare as tuples, and the greater one is the better source, because a replica with fewer records may have
+    lost some.
+    """
 
     is_intact: bool
     records: int
@@ -24,7 +28,9 @@ class Source(NamedTuple):
     of_log: Content
     broker_id: int
     compacted_holes: list[Defect]
-    """The local holes within which this source has fewer records than offsets, as after compaction."""
+    """The holes of the local log for which this source has fewer records than offsets, which suggests that it has
+    compacted them.
+    """
 
 
 async def rank_sources(peers: Peers, log: Log, end_offset: int) -> list[Source]:

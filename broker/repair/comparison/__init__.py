@@ -10,16 +10,16 @@
     differences.py  stores the differences, checks them again, and compares the rest of a log before one ends
     service.py      compares the replicas that return
 
-Digests only say where to look. The only proof is two different intact records at one committed offset, so a missing
-record never raises the alarm, whatever has removed it. Nothing here changes a log.
+Different digests only show where to look. A difference is proven only by two different intact records at the same
+committed offset, so a missing record is never reported as one. Nothing here changes a log.
 
 The scrubber computes the digests from the reads that it does anyway (`storage/damage/digests.py`). They are sums over
-aligned ranges of offsets, so replicas need not agree on segments or on the width of the ranges. A follower that returns
-needs no scrub: its search begins with the last batch that it has kept. docs/internals/repair.md lists what is not
-compared.
+aligned ranges of offsets, so replicas need not agree on segments or on the width of the ranges. A follower that rejoins
+its leader is compared without a scrub, starting with the last batch that it had before. docs/internals/repair.md lists
+what is not compared.
 
 Until the operator chooses one replica's records, all code that could destroy either version first asks
-`ReplicaManager.find_difference`. Only truncation and the topic's own retention do not.
+`ReplicaManager.find_difference`. The only exceptions are truncation and the topic's own retention.
 `commands/clusters/operations/replica_copies.py` carries out the choice, and `broker/backup/choices.py` applies it to
 the backup.
 

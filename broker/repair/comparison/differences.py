@@ -1,10 +1,11 @@
 """Stores the proven differences between this broker's replicas and others, and checks each again until it is resolved.
 
-A partition has one difference at a time, and it may hide later ones. So when its offset no longer differs, it is
-*ending*: it stays until the rest of the log has been compared with every other replica.
+Only one difference is stored per partition, so there may be unknown ones at later offsets. When the records at the
+stored offset no longer differ, the difference is therefore *ending*: it is kept until the rest of the log has been
+compared with every other replica.
 
-A difference stays while a broker of one side is down, and while retention has removed its offset from only some
-replicas. The comparison of the rest waits for replicas that are down or out of sync.
+A difference is also kept while a broker with one of the differing records is down, and while retention has removed the
+offset from only some replicas. Comparing the rest of the log waits for replicas that are down or out of sync.
 """
 
 from __future__ import annotations
@@ -63,8 +64,9 @@ class Differences:
         self._suspects: dict[Replica, int] = {}
         """The offsets at which another broker or a repair has seen a difference."""
         self._reports: dict[Replica, _Report] = {}
-        """The differences that other brokers report at offsets which this replica has only in tiered storage. It cannot
-        be compared there, but its later records match one of the differing replicas.
+        """The differences that other brokers report at offsets which this replica has only in tiered storage.
+
+        This broker cannot compare those offsets itself, but the rest of its log matches one of the differing replicas.
         """
         self._checked_epochs: dict[str, int] = {}
         """The partition epoch at each difference's last check."""
@@ -88,8 +90,9 @@ class Differences:
         return None if known is None or known.is_ending else known.offset
 
     def list_known_or_suspected(self, name: TopicPartition, topic_id: Uuid) -> list[int]:
-        """Returns the offsets at which a log differs or may differ from other replicas, and those at which an
-        unfinished comparison continues.
+        """Returns the offsets at which a log differs or may differ from other replicas.
+
+        The list includes the offsets at which unfinished comparisons will resume.
         """
         known, replica = self._stored.get(str(name)), self._manager.find_by_id(topic_id, name.partition)
         offsets = [self._suspects[replica]] if replica in self._suspects else []
@@ -106,8 +109,8 @@ class Differences:
                 self._reports[replica] = _Report(offset, self._manager.clock.monotonic() + REPORT_VALID_S)
 
     def mark_removed_records(self, queries: Sequence[Query], results: Sequence[Result]) -> list[Result]:
-        """Returns the results, with `RemovedRecord` wherever a query asks about a known difference whose local record
-        has since been removed.
+        """Returns `results`, with `RemovedRecord` as the answer to each query about a known difference whose local
+        record has since been removed.
         """
         find = self._manager.find_by_id
         return [
@@ -323,8 +326,9 @@ class Differences:
 
 
 def _find_rest(replica: Replica, ending: Difference, broker_id: int) -> range:
-    """Returns the offsets still to be compared with a broker before a difference ends. The range is empty for a broker
-    that got its replica after that comparison began.
+    """Returns the offsets that must still be compared with a broker before the difference `ending` counts as resolved.
+
+    The range is empty if the broker got its replica after that comparison began.
     """
     if ending.search_end is None or broker_id not in ending.search_offsets:
         return range(0)

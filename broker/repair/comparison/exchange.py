@@ -94,8 +94,9 @@ class Exchange:
             await pace(sum(map(estimate_read_bytes, owns)))
 
     async def _read_same_ranges(self, queries: Sequence[Query], others: Sequence[Result]) -> list[Result]:
-        """Reads from the local replicas the same ranges that the other broker has read, in the same leader epoch. Where
-        it has read nothing, its result is returned instead.
+        """Reads from the local replicas the same ranges that the other broker has read, in the same leader epoch.
+
+        For a query that the other broker could not answer with data, the other broker's result is returned unchanged.
         """
         wanted = {
             number: replace(query, end_offset=other.end_offset)

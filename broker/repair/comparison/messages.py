@@ -79,7 +79,10 @@ class TryLater(msgspec.Struct, frozen=True, array_like=True, tag="later", gc=Fal
 
 
 class Bounds(msgspec.Struct, frozen=True, array_like=True, tag="bounds", gc=False):
-    """The offsets that a replica can compare. It is the result of a query that starts outside them."""
+    """The range of offsets that a replica can compare.
+
+    A broker returns this for a query that starts outside that range.
+    """
 
     start_offset: int
     end_offset: int

@@ -36,11 +36,12 @@ class DigestComparison(NamedTuple):
 
 
 def find_comparable_end(replica: ReplicaFacts, leader_epoch: int, committed_end: int) -> int | None:
-    """Returns the offset up to which the replica must have the same records as the leader of `leader_epoch`; None if it
-    need not match that leader.
+    """Returns the offset up to which the replica must have the same records as the leader of `leader_epoch`. Returns
+    None if the replica may legitimately differ from that leader.
 
-    A high watermark alone does not show that, since an unclean election or a loss replaces committed records. And a
-    follower learns it late, so the caller's `committed_end` counts too, but only for a log that matches the leader's.
+    The replica's high watermark is not sufficient evidence, since an unclean election or a data loss replaces committed
+    records. A follower also learns the high watermark late. So if the leader has accepted the replica's log, the
+    caller's `committed_end` is used where it is higher.
     """
     if replica.leader_epoch != leader_epoch:
         return None
@@ -52,7 +53,8 @@ def find_comparable_end(replica: ReplicaFacts, leader_epoch: int, committed_end:
 def compare_digests(
     own: LogDigests, sizes: Sequence[int], other: LogDigests | None, offsets: range
 ) -> DigestComparison:
-    """Compares two replicas' digests over `offsets`, between the range boundaries that both have.
+    """Compares two replicas' digests over `offsets`, and returns which ranges are equal, different or not comparable.
+    Only ranges whose boundaries both sets of digests share can be compared.
 
     `offsets` must lie within `own`. `sizes` has the bytes of each range of `own`.
     """
@@ -87,8 +89,9 @@ def update_hashes(
 ) -> dict[int, int]:
     """Returns the hash of each broker's record at the offset of a difference, updated with the results of a check.
 
-    A broker keeps its known hash unless it shows another record, shows that it has none, or is no longer in `replicas`.
-    A broker whose record was removed by retention or compaction keeps its hash, until all brokers' records are removed.
+    A broker's hash is replaced if it returns another record. It is dropped if the broker has no record there, or is no
+    longer in `replicas`. But a record that retention or compaction has removed keeps its hash, until the record is
+    removed on all brokers.
     """
     hashes = dict(known)
     for broker_id, result in results.items():
@@ -105,8 +108,8 @@ def update_hashes(
 def mark_removed(result: Result, offset: int, own_difference: int | None) -> Result:
     """Returns `RemovedRecord` in place of `result` if the replica has lost the record at which it is known to differ.
 
-    `own_difference` is the offset of the difference that the replica's broker has stored. Only that broker can tell a
-    removed record from one that a new copy never had.
+    `own_difference` is the offset of the difference that the replica's broker has stored. Without that stored offset, a
+    removed record would look the same as a record that a freshly copied log never had.
     """
     is_truncated = isinstance(result, Bounds) and offset >= result.log_end_offset
     is_removed = offset == own_difference and _lacks_offset(result, offset) and not is_truncated
@@ -120,7 +123,8 @@ def _lacks_offset(result: Result, offset: int) -> bool:
 
 
 def is_difference(hashes: Mapping[int, int], own_id: int) -> bool:
-    """Whether the brokers' record hashes differ and include this broker's. It reports no other difference, because it
-    could not check it.
+    """Whether the brokers' record hashes differ, and this broker's hash is among them.
+
+    A broker reports only differences that involve its own record, because it could not recheck any others.
     """
     return own_id in hashes and len(set(hashes.values())) > 1

@@ -1,8 +1,9 @@
 """Compares the logs that one pass of the scrubber reads with the other in-sync replicas.
 
-Each side has the digests from its own pass, so equal logs cost no further read. A requested pass waits for the passes
-that the same command has started, and reads again what has no digests on the other side. A scheduled pass does that
-only for the small ends of a log; the rest is compared when the other broker's pass arrives there.
+Each broker has digests from its own scrub, so comparing equal logs needs no extra read. A scrub that a user requested
+waits for the scrubs that the same command started on other brokers. Ranges for which the other broker has no digests
+are then read again. A scheduled scrub rereads only short ranges at the ends of a log. Longer ones are compared when the
+other broker scrubs them.
 """
 
 from __future__ import annotations

@@ -31,8 +31,8 @@ class Search:
     def __init__(self, ranges: Iterable[range], *, goes_back: bool = False, max_bytes: int | None = None) -> None:
         """Creates a search for a differing record in the offset ranges.
 
-        With `goes_back`, it continues backwards from a difference for as long as the records differ. It ends after
-        `max_bytes` of equal batches.
+        With `goes_back`, the search continues backwards from a difference for as long as the records differ. The search
+        stops early once `max_bytes` of batches have been found equal.
         """
         ordered = sorted(ranges, key=lambda each: each.start, reverse=True)
         self._reads = [Read(QueryKind.DIGEST, each.start, each.stop) for each in ordered if each]
@@ -70,7 +70,10 @@ class Search:
         self._reads.clear()
 
     def take(self, own: Result, other: Result) -> None:
-        """Advances the search with both brokers' results for `next_read`. `own` must not end later than `other`."""
+        """Advances the search with this broker's and the other broker's results for `next_read`.
+
+        The offset range of `own` must not end after that of `other`.
+        """
         if isinstance(own, TryLater) or isinstance(other, TryLater):
             return
         read = self._reads.pop()

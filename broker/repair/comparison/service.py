@@ -65,7 +65,9 @@ class ComparisonService:
         return to_msgpack(self.differences.mark_removed_records(call.queries, await self.responder.respond(call)))
 
     def find_difference(self, name: TopicPartition, topic_id: Uuid) -> int | None:
-        """Returns the offset from which on this broker's log may have records that another replica lacks."""
+        """Returns the lowest offset at which this broker's log is known or suspected to differ from another replica, or
+        None.
+        """
         replica = self._manager.find_by_id(topic_id, name.partition)
         offsets = self.differences.list_known_or_suspected(name, topic_id)
         if replica in self._repairs.differences:
@@ -84,10 +86,11 @@ class ComparisonService:
         await self.differences.check_some()
 
     async def compare_returned(self) -> None:
-        """Compares the last batch of each follower that has returned with the leader's, once that batch is committed.
-        Call this periodically.
+        """Checks that followers which have rejoined their leader have the same records as the leader. Call this
+        periodically.
 
-        If the follower comes from another history, that batch is the likeliest to differ.
+        It compares the last batch that each follower had before it rejoined, once that batch is committed. If the two
+        logs have diverged, that batch is the most likely to differ.
         """
         returned, clock = self._manager.fetchers.returned_followers, self._manager.clock
         if not returned or clock.monotonic() < self._retry_s:
