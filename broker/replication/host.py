@@ -69,7 +69,9 @@ class IdleReader(Protocol):
     def on_high_watermark(self) -> None: ...
 
     def note_fetches(self) -> None:
-        """Records the fetches that have skipped the replica since the last call."""
+        """Updates the replica's fetch counters and follower state for the fetches that have skipped it since the last
+        call.
+        """
 
 
 class FetcherManager(Protocol[R_contra]):

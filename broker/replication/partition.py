@@ -9,9 +9,9 @@ pending proposal (KIP-497). It advances only on fetches in this leader's epoch, 
 min.insync.replicas (KIP-966). Shrinking is always safe; a replica is added only when it has reached the high watermark
 and the start of the leader's epoch.
 
-Under constant writes, a follower outside the ISR is always a fetch behind, and would never reach the high watermark.
-So that waits for it, but only for about one more fetch (`FollowerState.join_deadline_s`). Kafka waits for up to
-replica.lag.time.max.ms.
+Under constant writes, a follower outside the ISR is always a fetch behind, and would never reach the high watermark. So
+the high watermark waits for that follower, but only for about one more fetch (`FollowerState.join_deadline_s`). Kafka
+waits for up to replica.lag.time.max.ms.
 
 Counterpart: Partition, Replica, PartitionState.
 """
@@ -39,7 +39,9 @@ JOIN_WAIT_S: Final = 0.25
 """
 JOIN_WAIT_ROUNDS: Final = 3
 """The number of fetch rounds for which the high watermark waits for a follower outside the ISR, if that is longer than
-`JOIN_WAIT_S`. It covers the follower's last round, its next one, and one to spare.
+`JOIN_WAIT_S`.
+
+The three rounds are the follower's last one, its next one, and one as a margin.
 """
 
 
@@ -54,8 +56,10 @@ class FollowerState:
     last_fetch_s: float = NEVER_S
     last_caught_up_s: float = NEVER_S
     round_s: float = 0.0
-    """The time between the follower's last two fetches, if it is keeping pace: it has copied all that the leader had at
-    the earlier fetch, but is still behind. Otherwise 0.
+    """The time between the follower's last two fetches if it is keeping pace, and otherwise 0.
+
+    A follower keeps pace if it is behind the log end, but has copied everything that the leader had at its previous
+    fetch.
     """
     previous_round_s: float = 0.0
     broker_epoch: int | None = None
@@ -109,15 +113,21 @@ class FollowerState:
         self.round_s = 0.0
 
     def join_deadline_s(self, wait_max_s: float) -> float:
-        """Returns the time until which the high watermark waits for this follower while it is outside the ISR. The
-        shorter of its last two fetch rounds counts, because a single long round is an outage, which has left a backlog.
+        """Returns the time until which the high watermark waits for this follower while it is outside the ISR.
+
+        The wait is based on the shorter of the follower's last two fetch intervals, because a single long interval
+        indicates an outage, not its normal speed.
         """
         wait_s = max(JOIN_WAIT_S, JOIN_WAIT_ROUNDS * min(self.round_s, self.previous_round_s))
         return self.last_caught_up_s + min(wait_s, wait_max_s)
 
     def begin_join(self, now_s: float) -> None:
-        """Gives a follower that joins the ISR the full lag time to reach the leader's end. It has only reached the high
-        watermark, which may be far behind, and would otherwise be removed again at once."""
+        """Marks a follower that joins the ISR as caught up now, which gives it the full replica.lag.time.max.ms to
+        reach the log end.
+
+        It has only reached the high watermark, which may be far behind the log end. Without this, it could be removed
+        from the ISR again immediately.
+        """
         self.last_caught_up_s = max(self.last_caught_up_s, now_s)
 
     def caught_up_s(self, fetch_offset: int) -> float:
@@ -137,8 +147,10 @@ class FollowerState:
 
 
 IsEligible = Callable[[FollowerState], bool]
-"""Says whether a follower may join the ISR as far as the metadata goes: its broker is registered in the epoch it
-fetches with, not fenced and not shutting down (KIP-841, KIP-903)."""
+"""A function that checks whether the metadata allows a follower to join the ISR (KIP-841, KIP-903).
+
+The follower's broker must be registered with the broker epoch in its fetches, and be neither fenced nor shutting down.
+"""
 
 
 class Partition:
@@ -391,8 +403,8 @@ class Partition:
         """Returns the ISR to propose without a follower whose disk is full, or None if the follower cannot be removed
         now.
 
-        An ISR below the minimum would accept no more than before. So such a follower stays until it has lagged for too
-        long, and can still be elected meanwhile.
+        The follower is not removed if the ISR would fall below min.insync.replicas, because writes would then fail
+        anyway. It stays until it has lagged for too long, and can still be elected meanwhile.
         """
         if follower.broker_id not in self.maximal_isr:
             follower.last_caught_up_s = NEVER_S  # It is not about to join.

@@ -3,9 +3,10 @@ followers.
 
 This is a publisher. Deletions come first, so that a recreated topic can reuse its name. Existing replicas then take
 their new roles, and missing logs are created in batches on executors, while later publishers wait. A log whose topic id
-differs from the metadata is renamed as stray. So are, with the first image, all logs of partitions not assigned to this
-broker, unless the replayed metadata log has the record that removed them. A replica that is moved away while it differs
-from another becomes stray too, because it may be the last of its side.
+differs from the metadata is renamed as stray. On the first image, the logs of partitions that are not assigned to this
+broker become stray too, unless the replayed metadata log has the record that removed them. A replica that is reassigned
+away while its records differ from another replica's also becomes stray, because it may hold the last copy of those
+records.
 
 On a full disk, creating a log is retried every second (`retry_creation`), and clients get KAFKA_STORAGE_ERROR
 meanwhile. Kafka treats a full disk as a failed directory. The same retry applies while a user's folder has the log's
@@ -86,8 +87,9 @@ class _LocalPartition(NamedTuple):
 
 
 def _is_needed(registration: PartitionRegistration, broker_id: int) -> bool:
-    """Whether the broker's replica may be the only one with all committed records. With an empty ISR, the eligible
-    replicas wait for each other.
+    """Whether the broker's replica may be the only one with all committed records.
+
+    If the ISR is empty, this holds for each eligible leader replica, or else for each last known one.
     """
     if registration.isr:
         return registration.isr == (broker_id,)
@@ -144,7 +146,10 @@ class ReplicaPublisher:
 
     def log_config(self, topic: str) -> LogConfig:
         """Returns the configuration with which to open a log at the start, as far as the metadata is known by then.
-        Every log counts as tiered until it is hosted, because the opposite assumption cannot be undone."""
+
+        Until its replica is hosted, every log is treated as tiered, because treating a tiered log as local would cause
+        changes that cannot be undone.
+        """
         return msgspec.structs.replace(self._settings_of(topic).log_config, is_tiered=True, has_remote_store=False)
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> LongWork | None:
@@ -378,9 +383,11 @@ class ReplicaPublisher:
             directory.forget_missing(name)
 
     def _has_unknown_topic(self, partition_log: Log) -> bool:
-        """Whether the topic of the log's records is unknown. The first flush syncs the topic id, so a log without one
-        after an unclean shutdown was never flushed, and may belong to a deleted topic of the same name. Kafka also
-        treats it as stray."""
+        """Whether a log without a topic id has records that may belong to a deleted topic of the same name.
+
+        The first flush syncs the topic id, so this applies to a log that was never flushed before an unclean shutdown.
+        Kafka also treats such a log as stray.
+        """
         never_flushed = partition_log.recovery_point == 0 and not self._directories.of(partition_log).had_clean_shutdown
         return never_flushed and partition_log.log_end_offset > 0
 

@@ -81,7 +81,9 @@ class RemoteFetches(Protocol):
     def is_ready(self, replica: Replica, offset: int, is_read_committed: bool) -> bool: ...
 
     def release(self, replica: Replica, offset: int, is_read_committed: bool) -> None:
-        """Records that a response has taken the result, which then no longer counts against the limit."""
+        """Records that the result of a remote read has been put into a response, so that it no longer counts against
+        the limit for pending reads.
+        """
         ...
 
 
@@ -121,6 +123,9 @@ class RemoteTier(Protocol):
         ...
 
     async def remote_prefix(self, replica: Replica, leader_id: int, leader_epoch: int, log: Log) -> RemotePrefix | None:
-        """Returns the remote part after which a follower continues, or None if the leader has all records locally.
-        `log` is the replica's, or a new copy of it. Raises ApiError or OSError."""
+        """Returns the part of the log in remote storage that a follower should skip instead of fetching, or None if the
+        leader has all records locally.
+
+        `log` is the replica's log, or a new copy that will replace it. Raises ApiError or OSError.
+        """
         ...

@@ -1,8 +1,9 @@
 """Remembers for each log the offset up to which compaction has removed tombstones or transaction markers.
 
-Compaction keeps both while a replica is out of sync. But a replica can go back in time, with a snapshot of its disk. If
-its log then ends below that offset, it would never learn of a deleted key, or of the end of a transaction. So a leader
-names the offset in its responses to such a follower, and the follower decides:
+Compaction keeps tombstones and markers while a replica is out of sync. But a replica can lose recent records if its
+disk is restored from a snapshot. If its log then ends below the stored offset, it would never learn that a key was
+deleted or a transaction ended. So the leader sends the offset in its responses to such a follower, and the follower
+reacts as follows:
 
 | the follower's log                              | the follower                                      |
 |-------------------------------------------------|---------------------------------------------------|
@@ -10,8 +11,9 @@ names the offset in its responses to such a follower, and the follower decides:
 | is being copied, and was empty at that removal  | appends                                           |
 | is older than the removal                       | copies the log again (`broker/repair/recopy.py`)  |
 
-The offset is on disk before the segment without those records is. Apache Kafka and earlier releases neither store nor
-name one, and their followers ignore it. What they remove goes unnoticed, but cannot make a stored offset untrue.
+The offset is made durable before the compacted segment replaces the old one. Apache Kafka and earlier Barnabas releases
+neither store nor send this offset, and their followers ignore it. Tombstones that they remove are not tracked, but a
+stored offset stays valid.
 """
 
 from __future__ import annotations
@@ -42,8 +44,9 @@ _Key = tuple[Uuid, int]
 class _Removal(msgspec.Struct, frozen=True, array_like=True, gc=False):
     end_offset: int
     leader_epoch: int
-    """The partition's leader epoch when the tombstones were removed. An unclean election may give the same offsets to
-    records of a later one.
+    """The partition's leader epoch when the tombstones were removed.
+
+    It is stored because an unclean election may reuse the same offsets for records of a later epoch.
     """
     is_copied: bool
     """Whether the log is still being copied from a leader that had already removed the tombstones. Such a copy may end
@@ -95,8 +98,9 @@ class RemovedTombstones:
         self._removals[_key(replica)] = _Removal(end_offset, replica.state.leader_epoch, is_copied=True)
 
     def finish_copies(self, replicas: Mapping[_Key, Replica]) -> None:
-        """Marks a copy as finished once its log is synced up to the offset of removed tombstones. If the log is shorter
-        later, it has lost records and counts as outdated.
+        """Clears the `is_copied` flag of each log that is now synced up to its offset of removed tombstones.
+
+        If the log ends below that offset later, it has lost records and counts as outdated.
         """
         for key, each in self._removals.items():
             if each.is_copied and key in replicas and replicas[key].log.recovery_point >= each.end_offset:

@@ -75,7 +75,9 @@ def effective_overrides(topic: str, overrides: Mapping[str, str]) -> Mapping[str
 def always_synced_topics(config: NodeConfig, image: MetadataImage) -> set[str]:
     """Returns the topics that have flush.messages=1 regardless of their settings.
 
-    A lost schema would give its id to another one. A transaction log without a second replica has only its disk."""
+    These are the schema registry's topic, where a lost record would let a schema id be assigned twice, and the
+    transaction log if it has a partition with only one replica and `barnabas.transaction.sync.enable` is set.
+    """
     topics = {SCHEMAS_TOPIC}
     log = image.topics.by_name.get(TRANSACTION_STATE_TOPIC)
     is_single = log is not None and any(len(each.replicas) == 1 for each in log.partitions.values())

@@ -96,9 +96,12 @@ class CleanerPass:
         )
 
     async def run(self, cleaner_config: CleanerConfig, rate: Callable[[], float]) -> CompactionResult | None:
-        """Runs the pass. `rate` returns the current I/O limit in bytes per second. Returns None if the pass was
-        aborted. Raises CompactionError, or StorageError if the disk has failed. Unless there is a result, the compactor
-        has been stopped."""
+        """Runs the pass.
+
+        `rate` returns the current I/O limit in bytes per second. Returns None if the pass was aborted. Raises
+        CompactionError, or StorageError if the disk has failed. After an abort or an error, the compactor has been
+        stopped.
+        """
         result = None
         try:
             segments = await self.replica.change_log(self._claim_segments)

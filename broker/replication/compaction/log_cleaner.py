@@ -5,8 +5,8 @@ compactor is free. Inspecting an unchanged log is almost free: the result is cac
 change, or it expires. Disk access runs on executors. Afterwards the cleaner deletes old segments of compacted logs that
 also have the delete policy, or whose log start offset has advanced.
 
-Unlike in Kafka, a log without new records gets one more pass when its last tombstone has expired. Waiting for the last
-one instead of the first means that a log with regular passes gets no extra ones.
+Unlike in Kafka, a log without new records gets one more pass when its last tombstone has expired. The cleaner waits for
+the last tombstone to expire, not the first, so that a log which is compacted regularly needs no extra passes.
 
 A log whose pass fails is uncleanable for a while, which is logged once with the cause; Kafka skips such a log until the
 broker restarts. Compactors start on demand and exit after a minute without work.
@@ -276,7 +276,9 @@ class LogCleaner:
 
     @property
     def dead_compactors(self) -> int:
-        """The number of compactors that died on logs that have not been compacted since."""
+        """The number of logs whose last compaction pass ended with the death of its compactor process, plus one if a
+        compactor died while starting.
+        """
         failures = [*self._failures.values(), *([] if self._compactor_failure is None else [self._compactor_failure])]
         return sum(failure.has_ended_compactor for failure in failures)
 

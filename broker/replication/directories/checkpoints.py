@@ -26,9 +26,9 @@ class CheckpointWriter:
     def write(self, log_dir: str, logs: Iterable[Log] = ()) -> Done:
         """Writes the directory's checkpoint files.
 
-        The future completes when the files reflect the current state of `logs` and list no deleted log. It also
-        completes if the directory has failed or is full; `is_checkpoint_due` then shows that the write is still
-        missing.
+        The future completes when the files reflect the current state of `logs` and list no deleted log. The future also
+        completes if the write fails because the directory is offline or full. After a full disk, the directory's
+        `is_checkpoint_due` shows that the write must be repeated.
         """
         for log in logs:
             self._directories.note(log)

@@ -181,11 +181,12 @@ class DirectoryMoves:
             self._begin(move)
 
     def adopt(self, topic_partition: TopicPartition, topic_id: Uuid, assigned: Uuid | None) -> Log | None:
-        """Adopts the future log of a partition that has no other log, because the last step of its move was
-        interrupted.
+        """Finishes an interrupted directory move by making the future log the partition's log. Call this when the
+        partition has no current log.
 
-        Returns None if there is no future log, or if the other log may still exist: in an offline directory, or in the
-        `assigned` directory if this node no longer has it. Raises StorageError if it cannot get the log's name.
+        Returns None if there is no future log, or if the original log may still exist. That is possible if a directory
+        is offline, or if this node no longer has the `assigned` directory. Raises StorageError if the future log cannot
+        be renamed.
         """
         directories = self._directories
         future = directories.future_logs.get(topic_partition)

@@ -7,8 +7,8 @@ only its own logs. A failed sync is never retried: the directory goes offline.
 
 Most flushes are one sync of an open file. Those take a fast path (`sync_fast_path.py`), and wait for no other log.
 
-Followers that are catching up take turns in small rounds of their own, one round at a time. After a start there are
-thousands, each with several files to sync, and producers must not wait behind them.
+The logs of followers that are catching up are flushed in separate, small rounds, one round at a time. After a start
+there can be thousands of these logs, each with several files to sync, and producers must not wait behind them.
 """
 
 from __future__ import annotations
@@ -33,7 +33,10 @@ if TYPE_CHECKING:
 DISK_FULL_RETRY_S: Final = 1.0
 SYNC_THREADS: Final = 16
 THREAD_SHARE_S: Final = 0.002
-"""The sync time per thread: a flush round uses one thread for each such interval of expected sync time."""
+"""The amount of sync work per thread, in seconds.
+
+A flush round divides its expected total sync time by this value to choose its number of threads.
+"""
 SLOW_SYNC_S: Final = 0.001
 """The sync duration from which flush rounds may overlap. With faster syncs, smaller rounds would cost more CPU time
 than they save.

@@ -30,8 +30,9 @@ CHECKPOINT_SLICE: Final = 128
 SCAN_SLICE: Final = 1024
 """The number of replicas per loop iteration, for jobs that only read a few values of each replica."""
 UNSYNCED_BYTES_MAX: Final = 64 << 20
-"""The most unsynced bytes that a log directory may keep after a periodic sync (`SYNC_INTERVAL_S`). The limit exists
-because recovery has to write those bytes again.
+"""The most unsynced bytes that a log directory may keep after a periodic sync (`SYNC_INTERVAL_S`).
+
+This limits the time for crash recovery, which has to rewrite all unsynced bytes.
 """
 SYNC_INTERVAL_S: Final = 60.0
 """The interval between periodic syncs of the logs with the most unsynced bytes. Linux writes pages back after 30
@@ -133,8 +134,10 @@ class LogMaintenance:
             await asyncio.sleep(0)
 
     async def flush_largest(self) -> None:
-        """Syncs the logs with the most unsynced bytes, until each directory is within `UNSYNCED_BYTES_MAX`. It
-        also syncs recovered logs that await their check, before the page cache drops data that the disk may lack."""
+        """Syncs the logs with the most unsynced bytes, until each directory is within `UNSYNCED_BYTES_MAX`.
+
+        It also syncs recovered logs that have not yet been verified on disk, while the page cache still has their data.
+        """
         unsynced: dict[str, dict[Replica, int]] = {}
         for path, replicas in self._by_directory():
             sizes = {each: each.log.unflushed_bytes for each in replicas if each.log.unflushed_messages > 0}

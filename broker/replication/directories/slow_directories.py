@@ -28,8 +28,9 @@ SLOW_FOR_FACTOR: Final = 10
 SLOW_FOR_S: Final = 5.0
 """The longest time for which a log directory counts as slow after its last slow write.
 
-Each slow write extends that time by SLOW_FOR_FACTOR times its own duration, up to this limit. A small write costs three
-times the CPU time on the directory's thread, so one brief stall must not cause seconds of that.
+Each slow write extends that time by SLOW_FOR_FACTOR times its own duration, up to this limit. The extension is
+proportional because a small write takes three times as much CPU time on the directory's thread as on the event loop.
+One brief stall should not cause that overhead for seconds.
 """
 WAITS_SAMPLE_S: Final = 0.001
 """How long a reading of the event loop thread's wait counters is reused. Reading them takes longer than a small write,
@@ -50,9 +51,9 @@ def _waited_for_disk(took_s: float, before: ThreadWaits, after: ThreadWaits) -> 
 
 
 class SlowDirectories:
-    """Knows which log directories are slow.
+    """Tracks which log directories are slow.
 
-    A write that takes long makes its directory suspect. Another such write makes it slow, if the thread waited for the
+    One long write makes a directory *suspect*. A second long write makes it *slow*, if the thread was waiting for the
     disk and not for a CPU.
     """
 
@@ -62,13 +63,14 @@ class SlowDirectories:
         self._sampled_s = -math.inf
         self._waits: ThreadWaits | None = None
         self.suspects: dict[str, float] = {}
-        """The directories with a recent long write, each with the time when it stops being suspect. `slow` holds the
-        same expiry times for the directories that count as slow.
-        """
+        """The directories with a recent long write, each with the time when it stops being suspect."""
         self.slow: dict[str, float] = {}
 
     def time_write(self, log_dir: str, write: Callable[[], T]) -> T:
-        """Runs a write on the event loop, and records how long it took. Only the fast paths time theirs inline."""
+        """Runs a write on the event loop, and records how long it took.
+
+        All writes on the event loop use this, except on the fast paths, which measure the time themselves.
+        """
         before = self.before_write(log_dir)
         try:
             return write()
@@ -153,7 +155,7 @@ class DirectoryThread:
         self._is_busy = False
 
     def run(self, do: Callable[[], Any], done: Callable[[WorkResult | None], None]) -> None:
-        """Runs the work, and calls `done` on the event loop with its result. None means that the work never ran."""
+        """Runs the work, and calls `done` on the event loop with its result. `done` gets None if the work never ran."""
         self._waiting.append(_Work(do, done))
         if not self._is_busy:
             self._is_busy = True

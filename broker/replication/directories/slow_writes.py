@@ -2,7 +2,7 @@
 directory's thread, a few at a time.
 
 During a write that thread owns the log, so other changes on the event loop wait for it (`when_idle`). Reads continue as
-usual. Other slow operations, such as truncation, take the log in the same way (`run`).
+usual. Other slow operations, such as truncation, get exclusive use of the log in the same way (`run`).
 """
 
 from __future__ import annotations

@@ -1,14 +1,16 @@
 """Compares the producers of a follower that has copied old records with those of its leader.
 
-A log does not say when a batch arrived, so a copy revives every producer that the log ever had, for a whole
-producer.id.expiration.ms. The records' timestamps cannot tell which have expired, because those of a backfill are old
-too. So the follower sends DescribeProducers, which Apache Kafka answers too, before the fetch that can bring it into
-the ISR. It forgets the producers that the leader has forgotten.
+A log does not record when a batch arrived. So a follower that copies old records would treat every producer in them as
+active, for a whole producer.id.expiration.ms. Record timestamps cannot show which producers have expired, because an
+active producer may write old timestamps. So before the fetch that can bring it into the ISR, the follower sends
+DescribeProducers, which Apache Kafka supports too. It then drops the producers that the leader no longer has.
 
-A copy of a compacted log also cannot tell whether it has a producer's last batch. The same response confirms that
-(protocol/extensions/certain_sequences.py), and the follower then enforces the producer's sequence once it leads.
+A follower that copies a compacted log also cannot tell whether compaction has removed a producer's last batch. The same
+response confirms the producer's last sequence (protocol/extensions/certain_sequences.py), so the follower can enforce
+it after becoming leader.
 
-Without a response the follower keeps all producers, and `ProducerState.gap_end` lets them skip once.
+Without a response the follower keeps all producers, and `ProducerState.gap_end` lets each of them skip sequence numbers
+once.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """The follower's fast path: it appends a response and sends the next fetch in the socket's callback.
 
-It runs while all partitions are in sync, and handles no errors. It returns the first unusual response to the fetcher's
-task, whose state machine leaves out the partitions that were appended here. A fetch acknowledges the records before its
-offset, so with flush.messages=1 it is sent from the callback of their sync instead.
+It runs while all partitions are in sync, and handles no errors. At the first unusual response, it hands control back to
+the fetcher's task, which processes the partitions that were not yet appended. A fetch acknowledges all records before
+its offset. So with flush.messages=1, the next fetch is sent only when those records have been synced.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ class FastFetchLoop:
         self._slow = slow
         self._quota = quota
         self._sync_deadlines: Deadlines = {}
-        """The timeout entries that contain this fetch loop while it waits for a sync."""
+        """The group of pending timeouts in which this loop is registered while it waits for a sync."""
         self._advanced: list[FetchState] = []
         self.fetches = 0
         """The number of fetches that the fast path has sent itself. The first fetch of each run is not counted here."""

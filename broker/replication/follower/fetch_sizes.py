@@ -1,7 +1,7 @@
 """How many bytes of one partition a follower asks for. Pure.
 
-A backlog is copied at one fetch per round trip, so a distant leader needs large fetches. But the syncs of producers
-wait for the same disk, so the size grows only while the backlog's syncs are quick.
+A backlog is copied at one fetch per round trip, so a distant leader needs large fetches. But large writes delay the
+syncs that producers wait for on the same disk, so the size grows only while syncing the backlog is quick.
 """
 
 from __future__ import annotations
@@ -24,7 +24,9 @@ class FetchSizes:
 
     def first_bytes(self, partitions: int) -> int:
         """Returns the fetch size for a replica outside the ISR, until a response shows whether it has a backlog.
-        Producers wait behind that response, so all `partitions` in this state share a small size.
+
+        A large response would delay the in-sync partitions that producers wait for, so a small total is divided among
+        the `partitions` replicas in this state.
         """
         return max(min(FIRST_FETCH_BYTES // partitions, self.in_sync_bytes), 1)
 

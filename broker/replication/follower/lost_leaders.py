@@ -2,9 +2,9 @@
 
 When a leader dies, its clients immediately ask another broker for the new one. If they get the dead one, because the
 controller has yet to fence it, they retry after a backoff (Java) or a second (librdkafka), so a 50 ms failover costs
-them a second. The response therefore waits briefly to see whether the broker refuses connections, and if so until the
-metadata names a new leader. It waits at most a second from the broken connection, and not again until a fetch from that
-broker has succeeded.
+them a second. The Metadata response is therefore delayed briefly, to see whether the leader refuses connections. If it
+does, the response waits until the metadata names a new leader. The wait ends at most a second after the connection
+broke, and is not repeated for that leader until a fetch from it has succeeded.
 
 Kafka has no counterpart: it notices a dead broker only when its session expires.
 """

@@ -4,10 +4,10 @@ Each iteration truncates diverged logs, looks up offsets if needed, waits for re
 `state_machine.py` makes the decisions, and this module executes them. The leader's endpoint is looked up in the
 metadata each time, so a leader that returns at another address is found.
 
-A fetch may wait half a second at the leader, but newly added partitions must not: they come with an election, so
-producers may be waiting. So an empty fetch is sent behind the waiting one, which makes a Barnabas leader respond to
-both. Kafka does not, and new partitions tend to arrive in bursts, so the wait starts short and grows while none are
-added.
+A fetch may wait half a second at the leader. Newly added partitions cannot wait that long, because they follow an
+election and producers may be waiting for them. So the fetcher sends an empty fetch after the waiting one, which makes a
+Barnabas leader answer both at once. An Apache Kafka leader does not react to that. Since new partitions tend to arrive
+in bursts, the maximum wait is also short right after an addition, and grows while no more are added.
 
 While all partitions are in sync, `fast_path.py` runs the iterations without this module's task.
 

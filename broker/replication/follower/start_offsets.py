@@ -1,8 +1,9 @@
 """Makes a follower's log start offset durable before it is reported to the leader.
 
 DeleteRecords completes once all replicas have reported the new log start offset, so a report must survive a crash. An
-offset inside a segment is reported only after it is checkpointed, as the leader's own is before the response. Apache
-Kafka's followers report immediately and checkpoint within a minute (log.flush.start.offset.checkpoint.interval.ms).
+offset inside a segment is reported only after it is checkpointed. The leader likewise checkpoints its own offset before
+it responds. Apache Kafka's followers report immediately and checkpoint within a minute
+(log.flush.start.offset.checkpoint.interval.ms).
 """
 
 from __future__ import annotations

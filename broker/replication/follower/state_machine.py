@@ -18,10 +18,11 @@ with its new last epoch, until the logs agree. A fetch offset tells the leader t
 a follower fetches from `own_end_offset`: with flush.messages=1, not beyond its synced records.
 
 Producers wait for the *awaited* partitions: those in the ISR, or about to join it. So a fetch waits only for their
-syncs, and lists them first. The others leave the session while they are being synced, and have a share of each request.
+syncs, and lists them first. Other partitions are removed from the fetch session while they are being synced. Part of
+each request is reserved for them, so that they are not starved.
 
 A partition with a *backlog* moves to the state machine of a second connection (`misplaced`, `adopt`), and returns once
-it has reached the leader's high watermark. So it joins the ISR on the first connection.
+it has reached the leader's high watermark. It therefore always joins the ISR over the regular connection.
 
 After a crash, a tail that recovery could not confirm is fetched again first (storage/damage/unconfirmed_tail.py).
 
@@ -53,8 +54,10 @@ FIRST_BACKOFF_S: Final = 0.02
 NO_EPOCH: Final = -1
 NAMED_AT_ONCE: Final = 80
 """The most partitions that one fetch adds to a session, so that the thousands of partitions of a failover block neither
-broker for long. The next request follows immediately with more. New offsets of known partitions have no limit:
-producers wait for them, and the leader would send the same records again.
+broker for long.
+
+The next request follows immediately with more. Updated offsets of partitions that are already in the session are not
+limited: producers wait for them, and without the update the leader would send the same records again.
 """
 CATCHING_UP_SHARE: Final = 0.25
 """The fraction of `NAMED_AT_ONCE` that is reserved for partitions that are catching up, so that in-sync partitions
@@ -282,8 +285,8 @@ class FetchState:
         self.is_awaited = is_awaited
         """Whether the leader's high watermark may be waiting for this replica.
 
-        This becomes true before the metadata has the replica in the ISR, with a fetch from the last known high
-        watermark. It becomes false with a response that leaves the replica behind the high watermark.
+        It becomes true as soon as the replica fetches from the last known high watermark, even before the metadata
+        shows it in the ISR. It becomes false after a response that leaves the replica behind the high watermark.
         """
         self.key: FetchKey = (replica.topic_id, replica.topic_partition.partition)
         self.leader_epoch = leader_epoch
@@ -388,9 +391,10 @@ class FetcherStateMachine:
         self._lagging: dict[FetchKey, None] = {}
         """The lagging partitions, which a replication quota may throttle."""
         self._reentering: set[FetchKey] = set()
-        """The partitions that may have missed a high watermark update, during a comparison or before they were added
-        again. They leave the fetch session for one request, because the leader repeats the high watermark only for a
-        new partition.
+        """The partitions that must leave the fetch session for one request and then be added again.
+
+        They may have missed a high watermark update, and the leader resends an unchanged high watermark only for a
+        partition that is new to the session.
         """
         self.session = FollowerSession()
 
@@ -473,7 +477,9 @@ class FetcherStateMachine:
         return self._states_in_phase(FetchPhase.OUT_OF_RANGE, now_s)
 
     def moved(self, now_s: float) -> list[FetchState]:
-        """Returns the partitions whose remote part has to be looked up."""
+        """Returns the partitions whose fetch offset the leader has moved to tiered storage, and which are due for a
+        lookup there.
+        """
         return self._states_in_phase(FetchPhase.MOVED, now_s)
 
     def _states_in_phase(self, phase: FetchPhase, now_s: float) -> list[FetchState]:
@@ -659,7 +665,11 @@ class FetcherStateMachine:
         return True
 
     def take_back(self, advanced: list[FetchState]) -> None:
-        """Records that the request of `continue_with` was not sent. The session can go on over a new connection."""
+        """Records that the request built by `continue_with` was never sent, so that the next request lists the
+        `advanced` partitions again.
+
+        The fetch session stays valid, and can continue on a new connection.
+        """
         self._changed.update(dict.fromkeys(state.key for state in advanced))
 
     # Results.
@@ -829,7 +839,10 @@ class FetcherStateMachine:
         self._touch(state)
 
     def disk_full(self, state: FetchState, now_s: float) -> None:
-        """Backs off, and then tells the leader that there was no space for its records."""
+        """Pauses a partition whose records could not be written because the disk is full.
+
+        Its next fetch reports that to the leader.
+        """
         state.is_disk_full = True
         self.pause(state, now_s)
 

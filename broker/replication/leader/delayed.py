@@ -1,10 +1,10 @@
 """The purgatory: produce requests that wait for replicas or a sync, and fetches that wait for data. They are woken,
 never polled.
 
-A produce waits at each of its partitions for an offset: the high watermark (acks=all) or the synced offset. Offsets
-arrive in order, so a partition's waiters form a queue, and an advance pops the covered ones. DeleteRecords waits the
-same way for the low watermark, except that a later request may wait for a lower offset. A fetch waits at all its
-partitions at once, and rechecks one when it advances.
+A produce waits at each of its partitions for an offset: the high watermark (acks=all) or the synced offset. Requests
+arrive in offset order, so each partition keeps them in a queue, and completes those at the front when its offset
+advances. DeleteRecords waits the same way for the low watermark, except that a later request may wait for a lower
+offset. A fetch waits on all its partitions at once, and rechecks a partition when that partition gets new data.
 
 On timeout, a produce gets REQUEST_TIMED_OUT for its remaining partitions, and a fetch returns the available data.
 Counterpart: DelayedProduce, DelayedDeleteRecords, DelayedFetch, DelayedOperationPurgatory.

@@ -1,7 +1,9 @@
-"""Records the fetch positions of an incremental fetch. This is its first step on both the fast and the general path.
+"""Records the fetch positions of an incremental fetch. This is the first step in handling the fetch, on both the fast
+and the general path.
 
 The offsets of an in-sync follower are recorded, and partitions with nothing to read become idle (`session_state.py`).
-Nothing is refused here. Any other partition is left to `fetch_reader.py`, which finds its error.
+This module returns no errors. It leaves all other partitions to `fetch_reader.py`, which reads them or reports their
+errors.
 """
 
 from __future__ import annotations

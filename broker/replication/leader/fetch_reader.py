@@ -51,8 +51,10 @@ NOT_URGENT: Final = frozenset({ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOP
 COPIED_BYTES_MAX: Final = 16 * 1024
 """The largest file range that is copied into a fetch response. Copying is cheaper than sending it separately."""
 LOOKUPS_MAX: Final = 256
-"""The maximum number of disk lookups for one fetch. More lookups could evict each other's open files, and would
-probably find more than the response can hold.
+"""The maximum number of disk lookups for one fetch.
+
+With more, the segment files opened by one lookup could be evicted by the next, and the data would probably not fit in
+the response anyway.
 """
 
 # Shared by all responses that do not set them; nothing ever changes these.
@@ -75,7 +77,8 @@ class FetchParams(msgspec.Struct, frozen=True, gc=False):
     """The consumer's rack (client.rack)."""
     listener_name: str = ""
     withheld_bytes: int = 0
-    """The number of bytes by which the broker has lowered the client's `max_bytes` to suit a distant consumer's link.
+    """The number of bytes by which the broker has lowered the client's `max_bytes`, because the consumer is on a slow
+    or distant network link.
     """
 
     @property
@@ -232,8 +235,9 @@ def read_all(
 
 
 def is_at_leaders_end(replica: Replica, requested: FetchPartition) -> bool:
-    """Whether the fetch offset is at the leader's log end, with no new high watermark to send. This cheaply shows that
-    a fetch that found nothing need not read again.
+    """Whether the fetch offset is at the leader's log end, with no new high watermark to send.
+
+    This is a cheap check that a fetch which found nothing does not need to be read again.
     """
     state = replica.state
     return (
@@ -421,9 +425,10 @@ def _fit_to_records(
     """Returns a partition's byte limit when the response is reduced for a slow link. The limit is adjusted so that the
     partition gets either a whole batch with records or nothing.
 
-    Compaction leaves batches without records, and some clients, such as KafkaJS, advance only by records. If the limit
-    cut off the batch behind an empty one, they would fetch the same bytes forever. So the first partition with records
-    may exceed it, within the client's own limits. A later one gets nothing, and so comes first in the next fetch.
+    Compaction leaves empty batches, and some clients, such as KafkaJS, advance their position only when they get
+    records. If a response held only an empty batch and part of the next, such a client would fetch the same bytes
+    forever. So the first partition with records may exceed the reduced limit, though not the client's own limits. A
+    later partition whose batch does not fit gets nothing, and so is read first in the next fetch.
     """
     allowed_bytes = min(requested.max_bytes, params.max_bytes + params.withheld_bytes - result.size)
     if (result.has_records or result.cold) and not 0 < max_bytes < allowed_bytes:

@@ -1,9 +1,10 @@
-"""The idle partitions of a consumer without a fetch session, such as librdkafka, Sarama or KafkaJS.
+"""Caches the responses for the idle partitions of a consumer without a fetch session, such as librdkafka, Sarama or
+KafkaJS.
 
-Such a consumer names all its partitions in every request, mostly as in the last one. So its connection keeps the
-response for each partition that had nothing to read. As in a session (`session_state.py`), the partition is registered
-at its replica, which wakes it on any change. A woken partition joins the fetch that is waiting, before the replica
-notifies its waiting fetches, so no wake-up is missed.
+Such a consumer lists all its partitions in every request, and most entries are the same as in its previous request. So
+its connection keeps the response for each partition that had nothing to read. As in a session (`session_state.py`), the
+partition is registered at its replica, which wakes it on any change. A woken partition joins the fetch that is waiting,
+before the replica notifies its waiting fetches, so no wake-up is missed.
 """
 
 from __future__ import annotations
@@ -26,7 +27,10 @@ class IdleResponses:
         self.is_committed = is_committed
         self.responses: dict[Asked, Fetched] = {}
         self.topics: Counter[str] = Counter()
-        """The number of idle partitions by topic. Every request is authorized for these topics too."""
+        """The number of idle partitions by topic.
+
+        Each request must still pass authorization for these topics, although their partitions are not read.
+        """
         self.waiting: DelayedFetch | None = None
         self.reads = 0
         self._registered: dict[Asked, IdleResponse] = {}

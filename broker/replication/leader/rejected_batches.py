@@ -11,15 +11,17 @@ librdkafka:
   sequence is valid, because retention may have removed earlier ones. The next batch is written, and the producer takes
   that as proof for the one before, which is lost but reported as written.
 
-Here later batches get the same error until the first one is resent.
+This module rejects the later batches with the same error, until the first rejected batch is resent.
 
-It may never be: the Java producer drops a batch after delivery.timeout.ms and sends later ones with their existing
-sequences, or the batch was written to a topic that has since been recreated. But clients always resend from the first
-batch that they still have. So a producer that repeatedly starts with a later batch has no earlier one.
+That batch may never be resent. The Java producer drops a batch after delivery.timeout.ms and sends the later ones with
+their existing sequences, or the topic may have been recreated after the batch was written. But clients always resend
+from the first batch that they still have. So if a producer repeatedly starts its retries with a later batch, the
+earlier batches count as abandoned.
 
-A first batch that is too large can be overtaken in the same way, because the Java producer splits and resends it. Other
-clients drop it and continue, and would drop later batches that got its error. So those that may already be in flight
-get a retriable error, and only once: the Java producer retries none of them before the parts of the first are written.
+A producer's first batch can also be overtaken if it is rejected as too large, because the Java producer splits it and
+sends the parts again. Other clients drop the batch and continue, and would also drop later batches that got the same
+error. So later batches that may already be in flight get a retriable error instead, once each. Once is enough, because
+the Java producer does not retry them until the parts of the first batch are written.
 """
 
 from __future__ import annotations
@@ -44,8 +46,10 @@ PASSING: Final = frozenset(
     }
 )
 REMEMBERED_S: Final = 60.0
-"""How long a rejected batch is remembered. By then a client has abandoned a silent connection and its in-flight
-requests. A producer that never resends and continues after the gap learns of the gap after this time.
+"""How long a rejected batch is remembered.
+
+By then a client has abandoned a silent connection and its in-flight requests. If a producer never resends the batch,
+its later batches reach the log's normal sequence check after this time.
 """
 BEGINNINGS: Final = 3
 """The number of times that a producer must restart its retries from the same batch before its earlier batches count as

@@ -1,11 +1,12 @@
 """The state of one fetch session's partitions. It makes the cost of a fetch depend on the number of changed partitions,
 not on the size of the session.
 
-A partition is *active* or *idle*. Fetches read the active ones. One whose reader has all that it may read becomes idle
-at the start of a request (`fetch_positions.py`), and is registered at its replica, which wakes it on any change.
+A partition is *active* or *idle*. Fetches read the active ones. A partition becomes idle at the start of a request if
+the client has already read everything available (`fetch_positions.py`). It is then registered with its replica, which
+makes it active again on any change.
 
-One change wakes nothing: a high watermark that makes no more records readable, as after each write for a follower. It
-is *unsent*, and goes with the next response.
+The exception is a new high watermark that makes no more records readable, as a follower sees after each write. The
+partition then stays idle and is marked *unsent*, and the next response carries the new high watermark.
 
 Fetches do not update the counters and follower state of idle partitions. `note_fetches` does that when they wake or the
 state is needed. Kafka has no counterpart: it reads all partitions of the session on every fetch.
