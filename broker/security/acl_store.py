@@ -25,8 +25,10 @@ _ALLOWED_BY: Final = {
     ),
     Operation.DESCRIBE_CONFIGS: frozenset({Operation.DESCRIBE_CONFIGS, Operation.ALTER_CONFIGS, Operation.ALL}),
 }
-"""The operations whose allow ACLs also allow each of these: Read implies Describe, and so on. Deny ACLs imply
-nothing.
+"""Maps an operation to all operations whose allow ACLs permit it. For example, an ACL that allows Read also allows
+Describe.
+
+Deny ACLs have no such implications.
 """
 
 PrincipalAndHost = tuple[str, str]
@@ -316,7 +318,8 @@ _NOTHING: Final = AclDecision(None, False)
 
 
 def _order(acl: Acl) -> tuple[int, str, str]:
-    """Returns the sort key for Kafka's order of one resource's ACLs. Its audit log names the first deny and the last
-    allow.
+    """Returns the key that sorts one resource's ACLs in the same order as Kafka.
+
+    The order matters because Kafka's authorizer log names the first matching deny ACL or the last matching allow ACL.
     """
     return acl.operation, acl.principal, acl.host

@@ -74,8 +74,8 @@ class _HeldBack:
 class RecordDeletionLog:
     """Writes the audit lines for DeleteRecords at a limited rate, because Kafka Streams sends that request constantly.
 
-    The first deletion of a principal, an address and a topic is logged at once. Further ones within the interval become
-    one line at its end.
+    For each combination of principal, address and topic, the first deletion is logged at once. Further deletions are
+    summarized in one line at the end of the interval.
     """
 
     def __init__(self) -> None:

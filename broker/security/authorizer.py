@@ -117,7 +117,8 @@ class Authorizer:
     ) -> bool:
         """Whether the operation is allowed on all names: a check for the fast paths that logs and counts nothing.
 
-        A caller that acts on the result must call `relied_on`. It is always False while grants are being logged.
+        A caller that acts on the result must call `relied_on`. The result is always False while debug logging is on, so
+        that the general path logs the grant.
         """
         if audit_logger.isEnabledFor(logging.DEBUG):
             return False

@@ -101,8 +101,10 @@ class SignedTokens:
         self.keys = SigningKeys(url, fetch, refreshing, context.executor, context.clock.monotonic)
 
     def _warn_of_what_is_missing(self, sasl: SaslProperties) -> None:
-        """Warns if no expected audience or issuer is configured. Apache Kafka 4.4 refuses to start then, but its
-        earlier releases and Barnabas's did not.
+        """Warns if no expected audience or issuer is configured.
+
+        Apache Kafka 4.4 refuses to start in that case. This only warns, because earlier releases of Kafka and Barnabas
+        accepted such a configuration.
         """
         if not self._audience and not self._takes_any_audience:
             logger.warning(

@@ -33,7 +33,8 @@ class SaslConfig(Protocol):
     def login(self, before: Session | None) -> Login | None:
         """Returns the state of a new authentication.
 
-        `before` is the session to re-authenticate. The result is None if it is too early for that.
+        For a re-authentication, `before` is the current session. Returns None if the re-authentication comes too soon
+        after the previous one.
         """
         ...
 

@@ -33,7 +33,7 @@ class CredentialsRejectedError(Exception):
 class AuthenticationPendingError(Exception):
     """The credentials cannot be checked yet.
 
-    The attempt can be repeated once when `ready` is done. If `ready` is None, the connection is closed so that the
+    The check may be retried once, after `ready` has completed. If `ready` is None, the connection is closed so that the
     client reconnects; many clients would treat an authentication failure as fatal.
     """
 
@@ -97,8 +97,9 @@ class PlainServer:
 def as_java_reads(text: str) -> str:
     """Returns a name or password as Java reads it from a UTF-8 properties file, which it decodes as ISO-8859-1.
 
-    Java clients authenticate with that form, and other clients with the original. Accepting both is safe, since each
-    follows from the other. The principal keeps the form that the client sent, as in ACLs from Kafka.
+    Java clients authenticate with that garbled form, and other clients with the original. Accepting both is safe,
+    because anyone who knows one form can compute the other. The principal keeps the form that the client sent, as in
+    ACLs from Kafka.
     """
     return _bytes(text).decode("latin-1")
 
@@ -161,9 +162,9 @@ class ScramServer:
 
     @property
     def refused_user(self) -> str | None:
-        """The user name of a failed SCRAM exchange, which may not exist. None for a delegation token.
+        """The user name of a failed SCRAM exchange, whether or not that user exists. None for a delegation token.
 
-        It is also None before the client has sent its proof: a slow client, as when many start at once, has not shown a
+        It is also None if the client has not sent its proof yet, because a client that is merely slow has not used a
         wrong password.
         """
         if self._first is None or self._first[0].is_token or not self._is_over or self.identity is not None:

@@ -4,8 +4,9 @@
 own checks of topics, groups and other items, which have their own errors. A test verifies that handlers check nothing
 else.
 
-Brokers use `cluster-action` for requests to each other, `create` for the internal topics, and `describe` for replicas
-that start behind the leader's first record and for the lag of groups.
+Brokers themselves need `cluster-action` for requests to each other, and `create` for the internal topics. They need
+`describe` to look up offsets, both for a replica that is behind the leader's log start and for computing the lag of
+groups.
 
 Counterpart: AuthHelper.authorizeClusterOperation, AclEntry.authorizationError.
 """

@@ -60,8 +60,10 @@ class Limits:
         self._levels: Counter[tuple[bool, bool]] = Counter()
         """The number of limits by user, by client id, and by both."""
         self._others_by_user, self._others_by_client_id = False, True
-        """Whether clients without a limit are tracked by user, and by client id. This follows the limits that are set,
-        if they are all of one kind.
+        """Whether the usage of clients without a limit is grouped by user, and whether by client id.
+
+        If all configured limits are of one kind, such as per user, the same grouping is used. Otherwise usage is
+        grouped by client id.
         """
 
     def change(self, entity: QuotaEntity, quotas: Mapping[str, float]) -> None:

@@ -1,8 +1,8 @@
 """Quota arithmetic in whole milliseconds: usage rates and throttle times.
 
-A client gets its quota on average if its requests are small compared with it. As in Apache Kafka, a consumer whose
-fetches each use a second of quota stays 10 % below it, and one whose first batch exceeds the quota of all windows never
-receives that batch.
+A client's average rate matches its quota if its requests are small compared with the quota. Two effects are the same as
+in Apache Kafka. A consumer that fetches a full second's quota per request stays 10 % below the quota. A consumer whose
+next batch is larger than the quota of all sample windows together never receives that batch.
 
 Pure: the caller passes the time. Counterpart: Rate, TokenBucket, Avg, QuotaUtils.throttleTime.
 """
