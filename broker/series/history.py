@@ -1,7 +1,7 @@
 """A broker's time series in memory: ring buffers of periods, the topic and group names, and the start times. Pure.
 
-A period's slot in its ring follows from its time. So a wrong clock overwrites only as much as it records, and a minute
-that occurs twice has the counts of both.
+A period's slot in its ring buffer is computed from its time. So while the clock is wrong, only the slots written during
+that time are overwritten. If a minute occurs twice, its counts are added up.
 """
 
 from __future__ import annotations

@@ -87,7 +87,7 @@ class TableRules(NamedTuple):
     typecodes: str
     """The `array` type code of each column."""
     add: Callable[[Row, Row], Row]
-    """Combines two rows of the same time."""
+    """A function that combines two rows from the same period into one, such as for the `OTHERS` row."""
     append: Callable[[Row, Row], Row]
     """Combines an earlier and a later row of the same name."""
 

@@ -30,7 +30,9 @@ class _RowFilter:
         self._index_by_id: dict[int, int] = {}
         self._applied: tuple[bytes, set[int]] | None = None
         self._withheld_until: dict[int, float] = {}
-        """For each group that reads a topic the caller may not describe: the last minute that includes the topic."""
+        """For each group that reads or has read a topic which the caller may not describe: the last minute whose data
+        includes that topic.
+        """
         self.partly_withheld: set[str] = set()
         self.names: list[str] = []
         self.is_denied = name is not None and not may_describe(resource, name)

@@ -1,7 +1,8 @@
 """Samples a broker's counters, log sizes and latest group lags into a `PeriodValues`.
 
-Only a leader counts a write, so counters add up across brokers. Sizes do not if a leader moves between the samples of
-two brokers. The later of the two has then seen the move, and reports that topic's size as unknown.
+Only a leader counts a write, so counters add up across brokers. Sizes would be counted twice or not at all if a
+partition's leader changed between two brokers' samples. The broker that samples later has seen the change, and so
+reports that topic's size as unknown.
 """
 
 from __future__ import annotations
@@ -47,8 +48,9 @@ class SeriesSampler:
     ) -> None:
         """Creates a sampler for one broker.
 
-        `read_node` returns sums since the start, and the peak of out-of-sync replicas since its last call. While
-        `is_ready` is false, the broker may have been replaced as a leader, so its sizes and lags are not sampled.
+        `read_node` returns the node's counters since its start, and the highest number of out-of-sync replicas since
+        the previous call. While `is_ready` is false, the broker may have been replaced as a leader, so its sizes and
+        lags are not sampled.
         """
         self._node_id = node_id
         self._replicas = replicas
@@ -118,7 +120,8 @@ class SeriesSampler:
     def _read_topics(self, sizes: dict[str, float]) -> Generator[None, None, dict[str, Candidate]]:
         """Returns each topic's size and its traffic since the last sample.
 
-        Followers have rows too, and replication counts as activity, so that all replicas keep the same topics.
+        Topics that this broker only follows are included, and replication counts as activity, so that all brokers with
+        a replica keep a series for the same topics.
         """
         topics_stats = self._replicas.topics_stats
         counts: dict[TopicStats, tuple[int, ...]] = {}

@@ -40,7 +40,7 @@ class SeriesFile:
         self._files = files
         self._header = f"barnabas series {VERSION} {owner} {interval_ms}\n".encode()
         self._size: int | None = None
-        """The file's size in bytes. None unless the file is intact and contains all earlier changes."""
+        """The file's size in bytes. None if the file is damaged or lacks earlier changes, and so must be rewritten."""
         self._compact_size = 0
 
     def read_batches(self) -> Iterator[list[bytes]]:
