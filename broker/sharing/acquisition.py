@@ -1,19 +1,22 @@
 """Chooses the records that a fetch acquires. These are pure functions of `Runs`.
 
 A fetch takes three steps. `next_range` names the offsets to look for, the caller finds their batches in the log, and
-`acquire` delivers them. Records that came back go first. New ones follow, as far as the limit on locks lets them.
-Unless the member asks for a strict limit, whole batches are delivered, so both limits can be exceeded by one batch.
+`acquire` delivers them. Records that are due for redelivery come first. New records follow, up to the limit on record
+locks. Unless the member asks for a strict limit, whole batches are delivered, so both limits can be exceeded by one
+batch.
 
 An offset without a record is a gap (`record_gaps.py`). It is archived before any delivery, and no limit counts it.
 
-Postponed records must not hold up the others. So in a group with a backoff or a delay, the limit on locks counts only
-the records that are available now, acquired or archiving. Kafka counts all offsets from the start offset on.
+Postponed records must not hold up the others. So in a group with a redelivery backoff or a delivery delay, the limit on
+locks counts only the records that are available now, acquired or being archived. Kafka counts all offsets from the
+start offset on.
 
-Records that keep coming back are delivered in ever smaller portions, and alone on their last attempt. So one record
-that kills its consumers does not take its neighbours with it. Counterpart: SharePartition.acquire; KIP-932, KIP-1206.
+Records that fail repeatedly are redelivered in ever smaller portions, and one at a time on their last attempt. So a
+record that crashes its consumers does not cause its neighbours to be archived too. Counterpart: SharePartition.acquire;
+KIP-932, KIP-1206.
 
-A delay compares the newest timestamp of a batch with the leader's clock. A partition tracks up to 10,000 ranges of
-records in different states, and then takes no new records until the oldest are finished.
+A delivery delay compares the newest timestamp of a batch with the leader's clock. A partition tracks up to 10,000
+ranges of records in different states, and then takes no new records until the oldest are finished.
 """
 
 from __future__ import annotations
@@ -111,7 +114,8 @@ def next_range(runs: Runs, max_records: int, settings: ShareSettings) -> Acquire
 def skip(runs: Runs, first_offset: int, last_offset: int) -> None:
     """Archives offsets that have nothing to deliver, because of compaction, a marker or an aborted transaction.
 
-    The share coordinator need not hear of them: the next leader finds the same in its log."""
+    This change is not written to the share coordinator, because the next leader finds the same gaps in its own log.
+    """
     runs.extend(last_offset + 1, AVAILABLE)
     for run in runs.free_between(first_offset, last_offset):
         runs.archive_empty(runs.part(run, first_offset, last_offset))

@@ -53,7 +53,7 @@ class BatchQuery(NamedTuple):
 
 class FoundBatches(NamedTuple):
     first_offset: int
-    """The first offset of the search that the log has. Compaction has removed the ones before."""
+    """The first searched offset that still exists in the log. Compaction has removed any searched offsets before it."""
     file: File | RemoteRecords | None
     batches: list[LogBatch]
     gaps: list[range]

@@ -1,13 +1,16 @@
 """Writes the records that a share group archives into its dead letter topic (KIP-1191).
 
-Each one becomes a record, whose headers say where it came from and why. Key and value are copied if the group
-asks for that. Records of partition P go to partition P modulo the topic's count, with acks=all, at least once.
+Each archived record produces a *dead letter*: a record whose headers give its origin and the reason. The key and value
+are copied if the group is configured for that. Dead letters from partition P go to partition P modulo the dead letter
+topic's partition count. They are written at least once, with acks=all.
 
-An offset that the intact log shows to be no record gets no letter, but one that retention has deleted does.
+No dead letter is written for an offset that the log shows to have no record, such as a compacted one. A record that
+retention has deleted does get a dead letter.
 
-While the topic's leader cannot take them, the records stay in flight and are retried. If it refuses a batch, the
-letters are written one by one. A record is archived without a letter only if the topic is not allowed or refuses that
-letter. A metric counts it, and the log says why. Counterpart: ShareGroupDLQStateManager.
+While the dead letter topic is unavailable, the records stay in flight and the write is retried. If the topic rejects a
+batch, its dead letters are written one by one. A record is archived without a dead letter only if the group may not use
+the topic, or if the topic rejects that dead letter. A metric counts these records, and the broker logs the reason.
+Counterpart: ShareGroupDLQStateManager.
 """
 
 from __future__ import annotations

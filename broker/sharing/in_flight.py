@@ -205,7 +205,10 @@ class InFlightRecords:
 
 
 def largest_timeout(expired: Iterable[Run], now_ms: int) -> LockTimeout:
-    """Describes the lock timeout of the one fetch that had acquired the most of the expired records."""
+    """Describes a lock timeout for diagnostics.
+
+    If several fetches had acquired the `expired` records, it describes the fetch that acquired the most.
+    """
     counts: Counter[tuple[str, int, int]] = Counter()
     for run in expired:
         counts[run.member_id, run.acquired_ms, run.max_records] += run.size
