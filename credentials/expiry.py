@@ -24,8 +24,9 @@ class Expiry(NamedTuple):
 def find_expiries(stores: Stores) -> tuple[Expiry, ...]:
     """Returns when the key's certificate expires, and the earliest expiry among the CAs that it depends on.
 
-    A trust store often has expired CAs that nobody uses, or a CA next to its renewal. So only two things count: the
-    issuers of the key's certificate (the newest certificate of each), and the last trusted certificate to expire.
+    A trust store often holds expired CAs that nobody uses, or both the old and the renewed certificate of a CA. So only
+    two kinds of CA certificate are considered: the newest certificate of each issuer in the key's chain, and the
+    trusted certificate that expires last.
     """
     return _find_expiries(tuple(stores.key.certificates if stores.key else ()), tuple(stores.trusted or ()))
 

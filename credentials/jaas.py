@@ -92,7 +92,8 @@ def _escape(match: re.Match[str]) -> str:
 def parse_file(text: str, other: str | None = None) -> dict[str, tuple[LoginModule, ...]]:
     """Parses a JAAS file into the modules of each context. Raises CredentialsError.
 
-    Contexts of other programs may use foreign modules, and are skipped, except the one named `other`.
+    The result has Kafka's contexts (KafkaServer, KafkaClient), and the context named `other`. The remaining contexts
+    belong to other programs, so they are skipped, and may use any login module.
     """
     tokens = _Tokens(text)
     contexts: dict[str, tuple[LoginModule, ...]] = {}

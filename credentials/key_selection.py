@@ -1,7 +1,8 @@
 """Chooses among a client's TLS keys according to the server's CertificateRequest.
 
-Java takes the key algorithms in the server's order, and for each the first key with a certificate that one of the named
-CAs has issued. Counterpart: SunX509KeyManagerImpl.chooseClientAlias; RFC 8446, 4.3.2, and RFC 5246, 7.4.4.
+Java goes through the key algorithms in the server's order. For each algorithm, it looks for the first key whose
+certificate was issued by a CA that the server has named. Counterpart: SunX509KeyManagerImpl.chooseClientAlias; RFC
+8446, 4.3.2, and RFC 5246, 7.4.4.
 """
 
 from __future__ import annotations
