@@ -6,8 +6,8 @@
     there are other controllers            no repair: a quorum must not forget committed records
 
 A new snapshot also includes topics that are known only from their folders. Their settings are lost, so they retain all
-records until reconfigured. Other topics may have lost settings too, so it pauses retention for the whole cluster.
-The files are those of broker/metadata/raft_log.py.
+records until reconfigured. Other topics may have lost settings too, so the snapshot pauses retention for the whole
+cluster. The files are those of broker/metadata/raft_log.py.
 """
 
 from __future__ import annotations
@@ -226,7 +226,8 @@ class _Planner:
         return [*steps, MetadataStep(self._files, self._directory, names, text, now_ms=self._now_ms)], []
 
     def _needless(self) -> list[str] | None:
-        """Returns the damaged files, and all older ones, if they can be removed without loss; otherwise None."""
+        """Returns the files to remove if a valid snapshot makes the damaged files unnecessary: the damaged files, and
+        the segments and snapshots up to the last damaged segment. Returns None if removing them would lose metadata."""
         metadata = self._metadata
         if metadata.is_beginning_lost or metadata.left_out or metadata.lacks_committed_end:
             return None
@@ -358,8 +359,8 @@ class _Planner:
         return any(name.topic == REMOTE_LOG_METADATA_TOPIC for each in self._reports.values() for name in each.logs)
 
     def _tiered_topics(self) -> set[str]:
-        """Returns the topics that must have been tiered, although their settings are lost. Such a topic has a log whose
-        start offset and leader epochs both lie before its first local segment."""
+        """Returns the topics that must have been tiered, although their settings are lost. They are recognized by a log
+        whose start offset and leader epoch history both begin before its first local segment."""
         topics = set()
         has_tiering = self._has_tiering()
         for path, report in self._reports.items():

@@ -1,6 +1,7 @@
 """Checks log directories: their identity, their logs and their checkpoints.
 
-Directories of another node, and logs that exist twice, show only when all of a node's directories are compared.
+Some problems can be found only by comparing all of a node's directories: a directory that belongs to another node, or a
+log that exists twice.
 """
 
 from __future__ import annotations
@@ -68,8 +69,11 @@ class DirectoryReport(NamedTuple):
     """The report of each log, except for the metadata log and future replicas."""
     size: int
     missing: Mapping[TopicPartition, int]
-    """Missing logs, with the offset that a checkpoint shows they reached. After an unclean shutdown they may have been
-    deleted or moved, unless `check_directories` finds that they belong here."""
+    """The logs whose folder is missing, each with its recovery point from the checkpoint.
+
+    After an unclean shutdown, the checkpoint may list a log that was deleted or moved on purpose. `check_directories`
+    then decides whether the log belongs in this directory.
+    """
 
 
 class DirectoryCheck:

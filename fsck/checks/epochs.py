@@ -4,8 +4,8 @@ Followers truncate by that file, so a wrong entry loses records later. An epoch 
 wrote none, or compaction removed them.
 
 The CRC does not cover a batch's epoch. The scanner (storage/damage/batch_chain.py) has already left out the batches
-whose epochs are out of order within their segment. Of the others, a single one that contradicts the file counts as
-damaged. The file counts as wrong only if two consecutive batches contradict it.
+whose epochs are out of order within their segment. If a single remaining batch contradicts the checkpoint file, that
+batch counts as damaged. The file counts as wrong only if two consecutive batches contradict it.
 """
 
 from __future__ import annotations
@@ -110,8 +110,11 @@ class LeaderEpochCheck:
             self._report_batch(self._suspect)
 
     def _judge(self, suspect: _EpochSample, *, is_alone: bool) -> None:
-        """Decides whether the batch or the checkpoint file is wrong, where the two disagree. `is_alone` says that the
-        next batch has the expected epoch again."""
+        """Reports either the batch or the checkpoint file as wrong, when they disagree about a batch's leader epoch.
+
+        `is_alone` means that the next batch has the expected epoch again, which shows that the batch is the one at
+        fault.
+        """
         if is_alone or suspect.epoch < self._epoch:
             self._report_batch(suspect)
         elif (recorded := self.epoch_at(suspect.offset)) is not None:

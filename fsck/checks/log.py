@@ -105,7 +105,8 @@ class ProducerFiles:
 
     @property
     def beyond(self) -> tuple[str, int] | None:
-        """The path and offset of the next snapshot that the batches have not reached."""
+        """The path and offset of the first producer snapshot beyond the batches read so far, or None if there is
+        none."""
         return (self._path(self._due), self._due) if self._snapshots else None
 
     @property

@@ -3,8 +3,8 @@
 The batches are replayed as in recovery. At each snapshot the state must equal the snapshot, and the replay then
 continues from the snapshot. So one wrong file gives one finding, and no more producers are in memory than the node had.
 
-Compaction removes batches, and retention removes the start of the log. Where offsets are missing, only differences that
-no removal explains are reported.
+Compaction removes batches, and retention removes the start of the log. So where offsets are missing, a difference is
+reported only if removed batches cannot explain it.
 """
 
 from __future__ import annotations
@@ -142,7 +142,8 @@ class ProducerCheck:
     # aborted transactions
 
     def compare_aborted(self, entries: Sequence[AbortedTransaction]) -> tuple[str, int] | None:
-        """Compares a segment's transaction index after its last batch. Returns the problem and the marker's offset."""
+        """Compares a segment's transaction index with the aborted transactions in its batches. Call it after the
+        segment's last batch. Returns the first problem and the offset of the abort marker concerned, or None."""
         aborted, self._aborted = self._aborted, []
         is_known = self._is_start_known and not self._has_segment_gaps
         self._has_segment_gaps = False

@@ -1,7 +1,8 @@
-"""Builds the metadata with which a cluster continues after one of its histories was chosen.
+"""Builds the metadata with which a cluster continues after `keep-history` has chosen one of its diverged histories.
 
-It describes a cluster after a power failure, in which each partition waits for one replica, its *source*. So the
-election is stored as a loss, and the coordinators adjust offsets and transactions to the logs that are really there.
+The metadata looks like that of a cluster after a power failure: each partition has no leader, and waits for one
+replica, its *source*. The election of that replica is therefore recorded as a possible loss of records, which makes the
+coordinators adjust committed offsets and transactions to the logs that really exist.
 """
 
 from __future__ import annotations
@@ -19,7 +20,8 @@ from protocol.extensions.log_recovery import UNKNOWN, Candidate, PendingElection
 from protocol.ids import TopicPartition
 
 PRODUCER_ID_GAP: Final = 1_000_000_000
-"""How many producer ids are skipped: more than the discarded history can have given to producers that still run."""
+"""How many producer ids `keep-history` skips, so that no id that a running producer got from the discarded history is
+assigned again."""
 
 
 def list_complete_replicas(partition: PartitionRegistration) -> list[int]:
@@ -29,10 +31,11 @@ def list_complete_replicas(partition: PartitionRegistration) -> list[int]:
 
 
 def choose_source(partition: PartitionRegistration, side: Collection[int], absent: Collection[int] = ()) -> int:
-    """Returns the replica from which a partition continues.
+    """Returns the replica whose log a partition keeps after `keep-history`.
 
-    It prefers even a lagging replica on the kept `side`, because any other may have the discarded history's records.
-    The `absent` brokers are known to have no folder for the partition.
+    `side` lists the brokers whose history is kept. Their replicas are preferred even if they lag, because any other
+    replica may have records of the discarded history. The brokers in `absent` are known to have no folder for the
+    partition, and are chosen last.
     """
     ranked = [*list_complete_replicas(partition), *without(partition.replicas, partition.adding_replicas)]
     return min(ranked, key=lambda each: (each in absent, each not in side))
@@ -41,9 +44,10 @@ def choose_source(partition: PartitionRegistration, side: Collection[int], absen
 def choose_sources(
     image: MetadataImage, side: Sequence[int], folders: Collection[TopicPartition]
 ) -> dict[TopicPartition, int]:
-    """Returns the replica from which each partition continues.
+    """Returns, for each partition, the replica whose log is kept after `keep-history`.
 
-    `folders` are the partitions that have a folder on the first node of `side`.
+    `side` lists the brokers whose history is kept. `folders` are the partitions that have a folder on the first of
+    these brokers.
     """
     sources = {}
     for topic, index, partition in image.topics.partitions():

@@ -185,9 +185,8 @@ def _check_can_import(facts: NodeFacts, side: Sequence[int], imported: HistoryEx
 
 
 def _rank_node(facts: NodeFacts) -> int:
-    """Returns this node's index among the voters and brokers in its metadata, which no other node with that metadata
-    shares.
-    """
+    """Returns this node's position in the list of all voters and brokers in its metadata. Nodes with the same metadata
+    all get different positions."""
     others = {facts.node_id, *facts.image.cluster.brokers} - set(facts.voter_ids)
     return [*sorted(facts.voter_ids), *sorted(others)].index(facts.node_id)
 

@@ -4,8 +4,8 @@
     steps   duplicate logs, future replicas, each damaged log, meta.properties
     end     update the checkpoints from the logs, and restore the clean shutdown file
 
-A log that has lost a batch is not repaired if other brokers have replicas: if this replica became the leader, its gap
-would become the truth. It must be copied from the others instead.
+A log that has lost a batch is not repaired if other brokers have replicas: if the repaired replica became the leader,
+the followers would lose that batch too. The log must be copied from the other replicas instead.
 """
 
 from __future__ import annotations
@@ -106,7 +106,8 @@ class CheckpointStep:
         *,
         is_clean: bool,
     ) -> None:
-        """`ends` has the log end offsets. `lost` are the missing logs, and `aside` the renamed ones."""
+        """`ends` has the log end offsets. `lost` lists the logs that are missing, and `aside` the logs that the repair
+        renames out of the way."""
         self.directory = directory
         self.path = directory
         self.lost = lost
@@ -164,7 +165,8 @@ def plan_repair(
 
 
 def foreign_folders(files: ReadableFiles, paths: Iterable[str]) -> list[tuple[str, str]]:
-    """Returns the logs, by log directory and folder, with files that prevent Apache Kafka from starting."""
+    """Returns the log folders that contain foreign files which would prevent Apache Kafka from starting, as (log
+    directory, folder name) pairs."""
     return [
         (path, folder)
         for path in paths
@@ -343,8 +345,9 @@ class _Planner:
         )
 
     def _plan_missing(self, directory: str) -> None:
-        """Recreates missing folders, so that no offset is assigned twice. If other brokers have replicas, the next
-        start recreates the folder and fetches the records."""
+        """Plans to recreate the missing folders of partitions that have no other replica, so that no offset is assigned
+        twice. A partition with other replicas needs no repair: the next start recreates its folder and fetches the
+        records."""
         for lost in self._lost_logs(directory, self._reports[directory]):
             name = lost.topic_partition
             if name.topic in self._cluster.topics and self._is_sole(name) and self._known_end(directory, name):

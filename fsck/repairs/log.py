@@ -120,7 +120,8 @@ class LogStep:
 
     @cached_property
     def _cut_by_a_start(self) -> list[str]:
-        """Returns the names of the segments that recovery will truncate or remove, where the valid batches end."""
+        """Returns the names of the segments that normal recovery will truncate or remove, because it cuts the log off
+        after the last valid batch."""
         plan = plan_salvage(self._files, self.path)
         return [*(each.name for each in plan.segments if each.is_changed), *(name for name, _ in plan.removed)]
 
@@ -228,8 +229,12 @@ class LogStep:
 
 
 def _out_of_the_way(files: Files, path: str, segments: Sequence[SegmentPlan]) -> list[SegmentPlan]:
-    """Gives a temporary name to each misnamed segment whose current name another segment needs, and returns the updated
-    plans. That name is the offset without leading zeros, which a repeated repair still recognizes."""
+    """Temporarily renames each misnamed segment whose current name is the correct name of another segment. Returns the
+    updated plans.
+
+    The temporary name is the base offset without leading zeros, so a repair that is run again still recognizes the
+    file.
+    """
     wanted = {segment.new_name for segment in segments}
     found = []
     for segment in segments:

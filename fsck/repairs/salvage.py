@@ -82,8 +82,12 @@ class LogPlan(NamedTuple):
     end_offset: int
     """The former log end offset. It must be restored, so that no offset is assigned twice."""
     overlapped: Sequence[LostRange]
-    """Intact batches that are dropped because segments overlap, and that no kept segment has. Compaction may have
-    removed them on purpose, so merging them in could bring deleted keys back."""
+    """The offsets of intact batches that are dropped because their segment overlaps another, and that no kept segment
+    contains.
+
+    They are not merged into the log, because compaction may have removed them on purpose, and deleted keys would come
+    back.
+    """
 
     @property
     def dropped(self) -> list[LostRange]:
@@ -233,7 +237,9 @@ class _Salvage:
         return SegmentPlan(source.name, base_offset, size, self._pieces, self._edits[number])
 
     def _known_end(self, following: int | None) -> int | None:
-        """Returns the end offset of a file: the start of the next one, or else the lower bound of the log's end."""
+        """Returns the offset at which a segment file is known to end, or None. This is `following`, the start of the
+        next file. For the last file, it is the known lower bound of the log end offset, if the batches have not reached
+        that."""
         if following is None and self._end_offset is not None and self._end_offset > self._next_offset:
             return self._end_offset
         return following
@@ -338,8 +344,10 @@ def _read_intact_batch(file: File, broken: DamagedRange) -> RecordBatch | None:
 def _restore_batch(
     file: File, broken: DamagedRange, first_offset: int, following: int | None, has_copy: Callable[[RecordBatch], bool]
 ) -> tuple[RecordBatch | None, bool]:
-    """Returns the batch in a damaged range if only fields outside its CRC are damaged, and whether the range may hold
-    records that exist nowhere else."""
+    """Tries to recover the batch in a damaged range, which is possible if only fields outside its CRC are damaged.
+
+    Returns the batch or None, and whether the range may hold records that exist nowhere else in the log.
+    """
     batch = _read_intact_batch(file, broken)
     if batch is None:
         return None, True
@@ -396,7 +404,8 @@ def _find_sources(files: ReadableFiles, directory: str) -> list[_Source]:
 
 
 def damaged_swaps(files: ReadableFiles, directory: str, names: Sequence[str]) -> list[str]:
-    """Returns the `.swap` segment files, if one of them is damaged."""
+    """Returns all `.swap` segment files of a finished compaction if any of them is damaged, and otherwise an empty
+    list."""
     swaps = [name for name in finished_among(leftovers_among(files, directory, names)) if name.endswith(LOG + SWAP)]
     return swaps if any(_is_damaged(files, f"{directory}/{name}", int(name[:20])) for name in swaps) else []
 
