@@ -115,14 +115,14 @@ BARNABAS_BACKUP: Final = 32000
 It is far above Kafka's keys, to avoid collisions.
 """
 PRIVATE_CLIENT_ID: Final = "__barnabas_private"
-"""The client id to which brokers always advertise the private API.
-
-Brokers of release 0.5 and of Apache Kafka do not.
-"""
+"""The client id for which a broker always lists Barnabas's private API in its ApiVersions response. Brokers of release
+0.5 and of Apache Kafka do not list it."""
 SERIES_CLIENT_ID: Final = "barnabas-series"
-"""The client id to which a broker advertises the private API if it records time series.
+"""The client id for which a broker lists Barnabas's private API in its ApiVersions response, provided that it records
+time series.
 
-The id is separate because release 0.6 would report the time series call as an access denial.
+It differs from PRIVATE_CLIENT_ID so that release 0.6 never gets a time series call, which it would report as an access
+denial.
 """
 NODE_SOFTWARE: Final = "barnabas-node"
 """The client software name with which nodes identify themselves in ApiVersions.
@@ -130,7 +130,8 @@ NODE_SOFTWARE: Final = "barnabas-node"
 Controllers advertise the private API only to such clients.
 """
 BACKUP_CLIENT_ID: Final = "__barnabas_backup"
-"""The client id to which a broker advertises the private API if it has a backup configured."""
+"""The client id for which a broker lists Barnabas's private API in its ApiVersions response, provided that it has a
+backup configured."""
 
 PRODUCE_LOWEST_ADVERTISED_VERSION: Final = 0
 """The minimum Produce version that ApiVersions advertises, although the real minimum is 3.

@@ -155,7 +155,8 @@ _METADATA_CHANGED = frozenset(
 
 
 def metadata_changed_between(low: MetadataVersion, high: MetadataVersion) -> bool:
-    """Whether a downgrade from `high` to `low` would drop something that `high` may have written."""
+    """Whether any metadata.version above `low`, up to `high`, changed the metadata format, so that a downgrade from
+    `high` to `low` could lose metadata."""
     return any(low < version <= high for version in _METADATA_CHANGED)
 
 

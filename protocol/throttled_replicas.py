@@ -1,9 +1,11 @@
-"""The replication throttle settings of a reassignment, and how they are distinguished from a user's.
+"""The replication throttle settings of a reassignment, and how they are told apart from throttles that a user has set.
 
-A broker has the rates, and a topic has the lists of throttled replicas, as PARTITION:BROKER. `barnabas cluster
-reassign` adds a marker pair that names no broker. Marked lists are removed when the reassignment ends, along with the
-rates of the brokers that they name. If a listed broker has a user's rates, a pair that names no partition says so. It
-replaces the marker, so that an older controller, which would remove those rates, leaves the cleanup to the command.
+Brokers have the throttle rates. Topics have the lists of throttled replicas, with entries of the form PARTITION:BROKER.
+`barnabas cluster reassign` marks its lists with the extra entry `MARK`, which names no real broker. When the
+reassignment ends, marked lists are removed, along with the rates of the brokers in them.
+
+If a user has set the rates of a listed broker, the list gets a `KEEPS_RATES` entry for that broker instead of `MARK`.
+An older controller, which would remove the user's rates, then sees no mark, and leaves the cleanup to the command.
 """
 
 from __future__ import annotations

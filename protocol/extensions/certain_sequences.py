@@ -1,9 +1,10 @@
 """A tagged field of DescribeProducers that tells a follower which producers' last sequence numbers its leader knows for
 certain.
 
-Kafka's response lists the last batch that the leader has of each producer. If the leader is itself a new copy of a
-compacted log, the producer may have written a later one. A follower therefore sets `Tag.CERTAIN_SEQUENCES` in its
-request, and the leader sets the same tag in each partition's result. Without that tag, no sequence counts as certain.
+Kafka's response lists the last batch that the leader has of each producer. But if the leader has itself only recently
+copied a compacted log, a later batch of the producer may have been compacted away. A follower therefore sets
+`Tag.CERTAIN_SEQUENCES` in its request, and the leader sets the same tag in each partition's result. Without that tag,
+no sequence counts as certain.
 """
 
 from __future__ import annotations

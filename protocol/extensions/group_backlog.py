@@ -21,8 +21,8 @@ It is a broker setting that a group can override.
 class BacklogKind(StrEnum):
     """Why a group's unread records have waited too long.
 
-    The values are kinds of `doctor` findings. If a group's partitions differ, the value listed last describes the
-    group.
+    Each value is also a kind of `doctor` finding. If a group's partitions have different values, the group gets
+    whichever of them is declared last in this enum.
     """
 
     UNDECIDED = "undecided"

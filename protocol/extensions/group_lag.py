@@ -13,7 +13,7 @@ import msgspec
 class Progress(StrEnum):
     """Whether a group keeps up with its input.
 
-    If a group's partitions differ, the value listed last describes the group.
+    If a group's partitions have different values, the group gets whichever of them is declared last in this enum.
     """
 
     NO_MEMBERS = "no members"
@@ -56,14 +56,12 @@ class GroupLag(msgspec.Struct, kw_only=True, omit_defaults=True):
     group: str
     total: TimeLag
     slowest: str
-    """The partition that decides the group's progress."""
+    """The name of the partition whose progress is reported as the whole group's."""
     expiring: str
     """The partition with the highest `retention_used`."""
     unmeasured: str | None = None
     """The name of a partition that the group reads, but whose lag could not be sampled several times in a row."""
     has_verdict: bool = False
-    """Whether the coordinator itself decides if the group's records wait too long, and reports that as a `Backlog`.
-
-    If not, the reader must judge by the lag.
-    """
+    """Whether the coordinator itself checks if the group's records wait too long, and reports the result as a
+    `Backlog`. If False, the client has to judge that from the lag."""
     partitions: dict[str, TimeLag] = {}

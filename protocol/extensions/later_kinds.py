@@ -52,6 +52,7 @@ def downgrade_refusals(refusals: Iterable[Refusal]) -> list[Refusal]:
 def downgrade_backlogs(backlogs: Iterable[Backlog]) -> list[Backlog]:
     """Replaces the backlog kinds that release 0.5 does not know with UNDECIDED.
 
-    Dropping those rows would make an old watcher send an all-clear for a group that it has reported.
+    The rows are not dropped, because the watcher of release 0.5 would then announce that the group's problem is
+    resolved.
     """
     return [each if each.kind in _BACKLOGS_OF_0_5 else replace(each, kind=BacklogKind.UNDECIDED) for each in backlogs]

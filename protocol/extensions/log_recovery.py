@@ -48,17 +48,14 @@ class LogReport(msgspec.Struct, frozen=True, array_like=True, gc=False):
     epochs: tuple[tuple[int, int], ...] = ()
     """The log's last leader epochs with their start offsets, oldest first."""
     suspect_end: int = UNKNOWN
-    """The log's end offset minus the gap before its last batch, if the unsynced offsets or epochs look damaged.
-
-    Otherwise UNKNOWN.
-    """
+    """Where the log probably ends if its unsynced offsets or epochs look damaged: the log end offset, minus the offset
+    gap before the last batch. UNKNOWN if they look intact."""
 
 
 class LogReports(msgspec.Struct, frozen=True, array_like=True):
     time_ms: int
-    """The broker's current time, but never earlier than any record in its coordinators' logs, even if its clock was
-    reset.
-    """
+    """The broker's wall-clock time. In case its clock was reset, the value is raised to at least the time of the last
+    record in the logs of its coordinators."""
     logs: list[LogReport]
 
 
@@ -75,8 +72,8 @@ class Candidate(msgspec.Struct, frozen=True, array_like=True, gc=False):
 class PendingElection(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The replicas that a partition's next leader election must consider, stored in the partition's metadata record.
 
-    The controller keeps this while the partition acknowledges no writes. A partition change that lacks it, such as a
-    change by Apache Kafka, clears it.
+    The controller keeps this information while the partition acknowledges no writes. A PartitionChangeRecord without
+    it, such as one written by Apache Kafka, clears it.
     """
 
     last_isr: tuple[int, ...] = ()

@@ -41,7 +41,8 @@ class DiskHealth(msgspec.Struct, frozen=True, omit_defaults=True):
     def is_hung(self, after_ms: int = FAULT_AFTER_MS) -> bool:
         """Whether the disk has hung for at least `after_ms`.
 
-        A disk that still finishes other syncs gets more time, because one sync may have a gigabyte to write.
+        The limit is higher while other syncs still finish, because a single sync may just be slow: it may have a
+        gigabyte to write.
         """
         return self.stalled_ms >= after_ms or self.pending_ms >= _BUSY_DISK_FACTOR * after_ms
 

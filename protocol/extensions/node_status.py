@@ -45,7 +45,7 @@ T = TypeVar("T")
 class Selection(Enum):
     """Which DescribeConfigs requests return a status.
 
-    The values appear verbatim in the manual, as do those of `Access` and `Overflow`.
+    The manual prints the values of this enum verbatim, and also those of `Access` and `Overflow`.
     """
 
     LISTED = "also without keys"
@@ -95,9 +95,8 @@ class Status(Generic[T]):
     selection: Selection = Selection.NAMED
     details: Details[T] | None = None
     downgrade: Callable[[T], T] | None = None
-    """A function that adapts the status for a reader that knows only the kinds of release 0.5 (see
-    `later_kinds.py`).
-    """
+    """A function that adapts the status for a client of release 0.5, which cannot decode newer enum values (see
+    `later_kinds.py`)."""
     is_for_doctor: bool = True
 
     @property
@@ -298,7 +297,7 @@ START_SCRUB: Final = Status(
 REMOTE_CALLS: Final[tuple[Status[Any], ...]] = (DEAD_LETTER_RULES, TIERED_PARTITIONS, VERIFY_TIERED, START_SCRUB)
 """The DescribeConfigs keys that act as remote calls, each with its own code in the handler.
 
-They stay because they are released; a new remote call belongs in the private API (`backup_api.py`).
+They remain for compatibility with earlier releases; a new remote call belongs in the private API (`backup_api.py`).
 """
 
 

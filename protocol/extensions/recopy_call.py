@@ -3,8 +3,8 @@
 The call makes a follower copy its log again from the chosen leader, and makes the leader save the records that tiered
 storage lacks.
 
-The command repeats the call to learn the progress. A copy belongs to one leader epoch, so an old or repeated call never
-copies from a leader that the operator has not chosen.
+The command repeats the call to learn the progress. Each copy is tied to one leader epoch, so an old or repeated call
+never copies from a leader that the operator has not chosen.
 """
 
 from __future__ import annotations
@@ -29,21 +29,21 @@ class RecopyLog(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     starts: bool = False
     """Whether to start the copy, unless a copy for this leader epoch is already running or done."""
     is_chosen: bool = False
-    """Whether the operator has chosen to keep this leader's records; any broker may be told so.
-
-    Together with `starts`, it makes the leader compare its segments in tiered storage with its log.
-    """
+    """Whether the operator has chosen to keep the current leader's records. The flag may be sent to any broker. If the
+    leader gets it together with `starts`, it compares its segments in tiered storage with its log."""
     discards: bool = False
     """Whether the operator gave `--discard`. Brokers read this only through the two `lets_...` properties."""
 
     @property
     def lets_reassignment_delete_log(self) -> bool:
-        """Whether a reassignment in this leader epoch may delete the follower's log, although it has other records."""
+        """Whether a reassignment in this leader epoch may delete the follower's log, although its records differ from
+        the leader's."""
         return self.discards and not self.is_chosen
 
     @property
     def lets_leader_skip_saving(self) -> bool:
-        """Whether the leader may give up the records that tiered storage lacks, if its disk has no room for them."""
+        """Whether the leader may skip saving the records that tiered storage lacks, if its disk has no room for
+        them."""
         return self.discards and self.is_chosen
 
 

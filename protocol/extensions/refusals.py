@@ -52,9 +52,7 @@ class RefusalKey(msgspec.Struct, frozen=True, omit_defaults=True):
     """
     operation: Operation = Operation.ANY
     is_optional: bool = False
-    """Whether the denied operation is one that many applications work without, so that its denial is never reported as
-    a problem.
-    """
+    """Whether many applications work without the denied operation. Such a denial is never reported as a problem."""
     error: ErrorCode = ErrorCode.NONE
     """The error code with which an invalid request was rejected."""
     is_uncertain: bool = False

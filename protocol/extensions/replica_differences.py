@@ -1,12 +1,13 @@
 """The offsets at which replicas of a partition provably have different records.
 
-A broker reports a difference that it has proven itself: it has read an intact, committed record at that offset from its
-own replica, and another record from an in-sync replica. The other broker may report it too, later or never, and perhaps
-with another offset. So a reader merges the rows of all brokers by topic id and partition.
+A broker reports only a difference that it has proven itself: at one offset, it has read an intact, committed record
+from its own replica, and a different record from an in-sync replica. The other broker may or may not report the
+difference too, perhaps at another offset. So a reader merges the rows of all brokers by topic id and partition.
 
-A row survives restarts. Once that offset compares equal, or no replica has it, or the differing replica is gone, the
-broker compares the rest of the log. The row then moves to the next difference, or ends; it never ends because a broker
-is unreachable. While it lasts, the broker also reports the safeguard `replicas-differ`.
+A row survives restarts. The difference at its offset is over when the records there are equal, no replica has the
+offset any more, or the differing replica is gone. The broker then compares the rest of the log, and either moves the
+row to the next difference or removes it. An unreachable broker never causes a row to be removed. While a row exists,
+the broker also reports the safeguard `replicas-differ`.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
 """The data safeguards of a broker, which Kafka's protocol has no fields for.
 
 A node destroys or skips data only on positive evidence. If the evidence is missing, damaged or contradictory, it keeps
-the data and stops only that activity: a *safeguard* is active. A broker reports its active safeguards as a read-only
-entry of DescribeConfigs for itself, which any Kafka client can read. Apache Kafka ignores the key.
+the data and suspends only the activity that needs the evidence. This state is called an active *safeguard*. A broker
+reports its active safeguards as a read-only entry of DescribeConfigs for itself, which any Kafka client can read.
+Apache Kafka ignores the key.
 """
 
 from __future__ import annotations

@@ -41,8 +41,8 @@ class ScrubStatus(msgspec.Struct, frozen=True, kw_only=True):
     holes: int = 0
     """The number of holes (ranges of lost offsets) in the logs, plus `differences`.
 
-    The differences are included so that the command of release 0.5, which knows only this field, does not report them
-    as ok.
+    The command of release 0.5 reads only this field, and would otherwise report a broker with differing replicas as
+    healthy.
     """
     unchecked: int = 0
     """The number of replicas that the scrub pass could not read."""

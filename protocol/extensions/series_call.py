@@ -84,10 +84,8 @@ class SeriesPoint(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     is_complete: bool
     """Whether the broker was counting during the point's whole interval."""
     has_sizes: bool
-    """Whether the broker measured the topic sizes at the end of the point's interval.
-
-    Sizes from earlier in the interval may also be counted in another broker's point.
-    """
+    """Whether the broker measured the topic sizes at the end of the point's interval. If not, its sizes must not be
+    added to other brokers' sizes, because a partition whose leader has moved could be counted twice."""
     brokers: tuple[int, ...]
     """The ids of the brokers that were registered during the point's interval."""
     topics: TopicValues | None = None
@@ -106,15 +104,14 @@ class SeriesPoint(msgspec.Struct, kw_only=True, array_like=True, gc=False):
 class SeriesReply(msgspec.Struct, kw_only=True):
     step_ms: int
     newest: int
-    """The number of the point that contains the latest sample, even if the broker has no such point."""
+    """The number of the time series point whose interval contains the latest sample. It is set even if the broker has
+    no data for that point."""
     next_sample_in_ms: int
     recorded_samples: int
-    """The age of the oldest point of any resolution, in samples."""
+    """How far back the broker's time series go, at any resolution, as a number of sampling intervals."""
     intact_since_ms: int = 0
-    """The time since which the history is intact, so that a gap means that the broker was down.
-
-    Earlier points may have been lost.
-    """
+    """The time since which the broker has lost none of its time series. A gap after this time means that the broker was
+    down; a gap before it may be lost data."""
     is_loading: bool = False
     """Whether the broker is still loading the points from before its start, so that they are missing from the reply."""
     has_reached_limit: bool = False
@@ -122,9 +119,8 @@ class SeriesReply(msgspec.Struct, kw_only=True):
     limit.
     """
     is_denied: bool = False
-    """Whether the caller lacks a permission: Describe on the cluster for `with_node`, or on a resource that `name`
-    needs.
-    """
+    """Whether the request was denied. The caller lacks Describe on the cluster, which `with_node` requires, or on a
+    resource that the requested `name` involves."""
     withholds_groups: bool = False
     """Whether a group that the caller may describe is omitted, because the caller may not describe all of
     its topics.
@@ -132,5 +128,6 @@ class SeriesReply(msgspec.Struct, kw_only=True):
     starts_ms: list[int] = []
     groups: list[str] = []
     partly_withheld_groups: list[str] = []
-    """The groups that are omitted from some points, because the caller may not describe a topic that they read then."""
+    """The groups that are left out of some points of the time series. During those points, the group read a topic that
+    the caller may not describe."""
     points: list[SeriesPoint] = []

@@ -43,10 +43,8 @@ class Commit(msgspec.Struct, frozen=True, array_like=True):
 
     producer_id: int
     own_epoch: int | None
-    """The producer epoch that only this transaction had, from transaction version 2 on.
-
-    None for older clients, which reuse their epoch.
-    """
+    """The transaction's producer epoch, if it identifies the transaction. That is the case from transaction version 2
+    on, where each transaction gets a new epoch. None for older clients, which reuse their epoch."""
     starts: tuple[OpenTransaction, ...] = ()
 
     def covers(self, found: OpenTransaction) -> bool:
@@ -70,11 +68,8 @@ class FindOutcomes(msgspec.Struct, frozen=True, array_like=True):
     shards: list[tuple[int, int]]
     """Partitions of `__transaction_state`, with their leader epochs."""
     transactions: list[tuple[OpenTransaction, int | None]]
-    """The open transactions.
-
-    Each is paired with the leader epoch of its partition's last loss of records, or with None if it was not open during
-    that loss.
-    """
+    """The open transactions to decide. If a transaction was open when its partition last lost records, it is paired
+    with the leader epoch of that loss, and otherwise with None."""
 
 
 class Outcome(IntEnum):
@@ -84,9 +79,8 @@ class Outcome(IntEnum):
     """
 
     ABORT_AND_FENCE = 0
-    """Abort the transaction and bump the producer epoch, because this coordinator knows no producer that may still use
-    the id.
-    """
+    """Abort the transaction, and bump the producer epoch to fence the producer. This applies if the coordinator knows
+    of no producer that may still use the producer id."""
     RETRY = 1
     CONTINUE = 2
     ABORT = 3

@@ -234,8 +234,8 @@ def _marker_record(marker: EndTransactionMarker) -> bytes:
 
 
 def build_empty_batch(first_offset: int, last_offset: int) -> bytes:
-    """Returns an empty batch, like those that compaction leaves. Consumers skip its offsets; without it, a consumer at
-    the end of the log would wait there for the next record."""
+    """Returns an empty batch, like those that compaction leaves. It moves consumers past its offsets. If those offsets
+    were simply missing at the end of the log, a consumer would wait before them until the next record arrives."""
     covered = COVERED.pack(0, last_offset - first_offset, NO_TIMESTAMP, NO_TIMESTAMP, NO_PRODUCER_ID, -1, -1, 0)
     return seal(first_offset, NO_PARTITION_LEADER_EPOCH, covered, b"") + covered
 

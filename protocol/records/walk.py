@@ -139,7 +139,8 @@ def _walk_plain_record(data: bytes, position: int, index: int) -> tuple[int, boo
     """Validates a simple record on a fast path, and returns (timestamp delta, has a key, next position). Returns None
     if the record needs the general path.
 
-    Only the end is checked: if the fields end exactly where the length says, every read was within the record.
+    Individual reads are not bounds-checked: if the last field ends exactly at the record's declared length, all reads
+    were within the record.
     """
     try:
         length = data[position]
