@@ -8,8 +8,9 @@ the effects. Only `driver.py`, `syncing.py` and `listeners.py` use asyncio.
 Syncs are batched (group commit): one runs at a time, and the next covers all appends since. In a quorum of one, the
 NoOpRecord of an idle controller waits up to five seconds to share another sync.
 
-A removed voter can still start an election until it knows that its removal is committed. If it alone has that record,
-its log is the longest, and no other node can win. An Apache Kafka quorum is stuck in that case.
+A removed voter can still start an election until it knows that its removal is committed. This matters if it is the only
+node with the record of its removal: its log is then the longest, and no other node can win. An Apache Kafka quorum is
+stuck in that case.
 
 `tests/unit/raft` runs quorums of one to five members under random faults and checks Raft's guarantees. Planted bugs
 show that these checks can fail.

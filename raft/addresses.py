@@ -26,7 +26,8 @@ class AddressBook:
         self._addresses = dict(addresses)
 
     def resolve(self, node: Node) -> Node:
-        """Returns the node with the address to try next: the address book's, unless that failed last time."""
+        """Returns the node with the address to try next. This is the address book's address, unless the last request to
+        it failed."""
         address = self._addresses.get(node.id)
         return node if address is None or node.id in self._failed else Node(node.id, *address)
 

@@ -8,7 +8,8 @@ Apache Kafka truncates.
 If the records that the leader lacks change no metadata (such as NoOpRecords), they are truncated anyway. The driver
 inspects them only when a leader lacks them.
 
-Observers stop too. An observer never leads, but its partitions hold records that belong to its own metadata history.
+Observers stop too. They never lead, but their partitions hold records that would not match the other history's
+metadata.
 """
 
 from __future__ import annotations

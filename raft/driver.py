@@ -246,8 +246,8 @@ class RaftDriver:
     async def close(self, timeout_ms: float | None = None, nobody_left: asyncio.Future[None] | None = None) -> None:
         """Hands over leadership if possible, syncs the log, and stops the driver.
 
-        After a fault, the handover and the sync are skipped. `nobody_left` ends the wait for a handover: it completes
-        when no other voter is left to take over.
+        After a fault, the handover and the sync are skipped. `nobody_left` is a future that completes when no other
+        voter is left to take over, which ends the wait for a handover.
         """
         if self._is_closed:
             return
@@ -770,8 +770,8 @@ class RaftDriver:
     def _store_committed_offset(self) -> None:
         """Stores the committed offset on disk, so that later runs refuse to truncate below it.
 
-        The stored offset excludes the trailing NoOpRecords of an idle quorum of one: losing them changes nothing, and a
-        copy made of the running node's directory may well lack the last of them.
+        In an idle single-voter quorum, the stored offset excludes the NoOpRecords at the end of the log. Losing them
+        changes no metadata, and a file copy of the running node's directory may well lack the newest ones.
         """
         quorum = self._started
         if not quorum.installing:

@@ -314,9 +314,10 @@ def on_request_failed(quorum: Quorum, event: ResponseArrived) -> None:
 def _on_refused(quorum: Quorum, node_id: int) -> None:
     """Starts an election early if the leader refuses connections, because its process is then probably gone.
 
-    A restarted process is no longer the leader, so there is no need to wait for it or to deny pre-votes for its sake.
-    Kafka waits for the whole fetch timeout. A firewall also refuses connections, so the other voters may still reach
-    the leader. They then deny the pre-vote, and after a few tries this voter waits for the timeout, as in Kafka.
+    Even if the process restarts, it is no longer the leader, so this voter need not wait for it, and may grant
+    pre-votes to others. Kafka waits for the whole fetch timeout. A firewall also refuses connections, so the other
+    voters may still reach the leader. They then deny the pre-vote, and after a few tries this voter waits for the
+    timeout, as in Kafka.
     """
     follower = quorum.state
     if not isinstance(follower, Follower) or follower.leader_id != node_id:

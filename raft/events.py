@@ -255,8 +255,8 @@ class SyncLog(msgspec.Struct, frozen=True):
 class ReleaseIdleEnd(msgspec.Struct, frozen=True):
     """Effect: check whether the records from `offset` on, which the leader lacks, can be truncated safely.
 
-    An earlier run knew some of them to be committed. If they change no metadata, an `IdleEndReleased` event follows.
-    Otherwise the member stops.
+    Some of these records were known to be committed before this node's last restart. If they change no metadata, an
+    `IdleEndReleased` event follows. Otherwise the member stops.
     """
 
     offset: int

@@ -209,8 +209,8 @@ class ListenerContext:
             self._listener.on_leader_change(leader.leader_id, leader.epoch)
 
     async def _load_snapshot(self) -> bool:
-        """Positions a listener that is new, or whose next offset has been deleted, by loading the latest snapshot if
-        there is one.
+        """Loads the latest snapshot, if there is one, into a listener that is new or whose next offset has been deleted
+        from the log.
 
         Returns False if the listener can simply continue in the log.
         """

@@ -304,15 +304,15 @@ class ReplicatedLog(Protocol):
     def take_committed_sync(self) -> Callable[[], None] | None:
         """Returns a function that syncs the stored committed offset, and may run in any thread.
 
-        Returns None unless that offset has passed a record that changes metadata.
+        Returns None if no sync is needed, because the offset has not advanced past any record that changes metadata.
         """
         ...
 
     def release_idle_end(self, offset: int) -> bool:
         """Permits truncation to `offset` if all records from there on are readable and change no metadata.
 
-        Returns whether they are. In that case, neither the stored committed offset nor a snapshot covers them any
-        longer. This waits for the disk.
+        Returns True if the truncation is permitted. The stored committed offset and the snapshots then no longer cover
+        those records. This waits for the disk.
         """
         ...
 

@@ -393,8 +393,8 @@ def maybe_update_voter(quorum: Quorum, follower: Follower) -> float | None:
 def maybe_join(quorum: Quorum, follower: Follower) -> float | None:
     """Asks the leader to make this node a voter, if `controller.quorum.auto.join.enable` is set.
 
-    If a voter has this node's id but another directory id, this node first asks to remove that voter. A node that was
-    itself replaced by that voter asks for nothing.
+    If a voter has this node's id but another directory id, this node first asks to remove that voter. It does nothing
+    if that voter was added as this node's replacement.
     """
     config = quorum.config
     is_due = (

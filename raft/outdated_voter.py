@@ -1,9 +1,9 @@
 """Stops a node that believes it is the only voter, because its disk was restored from before the quorum grew.
 
 A sole voter needs no votes, and may know no other node's address. So the other voters add their committed voter set to
-each request, with an offset at which that set is in force. Logs that have not diverged agree on this, so there are no
-false alarms: a removed voter sends an earlier offset, and an unfinished addition is not committed. Apache Kafka has no
-counterpart.
+each request, with an offset at which that set is in force. The sole voter stops if that offset is later than the one at
+which it became the only voter. There are no false alarms: a removed voter sends an earlier offset, and a voter whose
+addition is unfinished is not in a committed set. Apache Kafka has no counterpart.
 """
 
 from __future__ import annotations

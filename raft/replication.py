@@ -314,8 +314,8 @@ def on_fetch_response(quorum: Quorum, event: ResponseArrived, response: FetchRes
 def _on_duplicate_id(quorum: Quorum, node: Node, epoch: int, error: ErrorCode) -> bool:
     """Handles a fetch response that names this node's id as the leader, although this node does not lead.
 
-    The sender may mean a dead process, such as this node before it lost its disk, if no new leader has been elected
-    yet. Only a response from the leader itself proves a duplicate id, and raises DuplicateNodeIdError. To get such a
+    If no new leader has been elected yet, the id may refer to a dead process, such as this node before it lost its
+    disk. Only a response from the leader itself proves a duplicate id, and raises DuplicateNodeIdError. To get such a
     response, this node fetches with the reported epoch from now on. Kafka's node exits in either case.
     """
     config = quorum.config

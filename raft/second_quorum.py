@@ -2,8 +2,8 @@
 
 A voter that loses its disk and is formatted with `--standalone` again elects itself, with an empty log. The other
 voters still have its address. If they took it for their leader, they would truncate all metadata. So the standalone
-controller rejects every node that expects another directory id for it, without adopting or revealing an epoch. This
-needs no stored state, and so works across restarts.
+controller rejects requests from every node that has another directory id on record for its node id. It neither adopts
+that node's epoch nor reveals its own. This needs no stored state, and so works across restarts.
 """
 
 from __future__ import annotations
@@ -51,8 +51,8 @@ def add_known_voters(quorum: Quorum, request: Message) -> Message:
 
 
 def check_request(quorum: Quorum, request: Message) -> Message | None:
-    """Returns an error response if this node is a sole voter and the request comes from a quorum that expects another
-    directory id for it.
+    """Returns an error response if this node is a sole voter and the sender's quorum has another directory id on record
+    for this node's id.
 
     Returns None for any other request. Raises OutdatedVoterError, which stops the node, if the other quorum has a
     leader.

@@ -2,8 +2,8 @@
 
 Voters call each other at the addresses in the log, and only a leader can update those. So a quorum whose majority has
 moved would never elect one. A voter that cannot deliver a Vote therefore sends a probe to each bootstrap server: a Vote
-without partitions, with its own key and address in a tagged field. The response has the same for the receiver. Both
-sides learn an address, so it is enough if one of two voters lists the other.
+without partitions, with its own key and address in a tagged field. The response carries the receiver's key and address.
+Both sides learn an address, so it is enough if one of two voters lists the other.
 
 This changes only where requests go. A Vote still names the cluster, node and directory that it is meant for, and every
 other receiver refuses it, so a wrong address cannot yield a second vote. Apache Kafka has no counterpart, and responds

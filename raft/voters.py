@@ -234,10 +234,8 @@ class LogHistory(Generic[T]):
         del self._offsets[index:], self._values[index:]
 
     def truncate_old(self, start_offset: int) -> None:
-        """Drops the values set before `start_offset`, except the newest.
-
-        That value is needed if the log is later truncated back to `start_offset`.
-        """
+        """Drops the values that were set before `start_offset`, except the latest of them, which would be in force
+        again if the log were truncated back to `start_offset`."""
         index = max(0, bisect_left(self._offsets, start_offset) - 1)
         del self._offsets[:index], self._values[:index]
 
