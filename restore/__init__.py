@@ -4,8 +4,10 @@ the steps in order.
 Everything here works on `Files` and `ObjectStore`, and gets the time and its ids from the caller, so the simulator can
 run it.
 
-Restored nodes and those of the original or of another restore reject each other, and log why. Apache Kafka and Barnabas
-0.1 make no such check. Controllers with a backup URL and no data create no new cluster if the URL has a backup or
-cannot be read; they wait for a running one. A formatted node that is a broker and the only controller waits only if it
-can read a backup with several brokers.
+Restored nodes refuse to talk to nodes of the original cluster or of another restore, and vice versa, and log why.
+Apache Kafka and Barnabas 0.1 make no such check.
+
+A controller that has a backup URL and no data does not create a new cluster if the URL holds a backup or cannot be
+read. It waits for a running cluster instead. The exception is a formatted node that is both a broker and the only
+controller: it waits only if it can read the backup, and the backup has several brokers.
 """

@@ -42,8 +42,8 @@ def restore_before_start(
     """Restores a single node without data from its backup, and returns True. Returns False if there is no backup, so
     that the node begins a new cluster.
 
-    Raises RestoreError if it must do neither. `configs` has the node's configuration, followed by those of any further
-    nodes from --processes.
+    Raises RestoreError if there is a backup that cannot be read or restored automatically. `configs` has the node's
+    configuration, followed by those of any further nodes from --processes.
     """
     config, chain = configs[0], Chain(store)
     try:

@@ -7,8 +7,8 @@
     restore-generation         on other nodes: the id of the restore
     meta.properties
 
-They are made in this order, and restore-in-progress is removed last. So a restore can be interrupted anywhere, and run
-again.
+The files are written in this order, and restore-in-progress is removed last. So a restore can be interrupted anywhere,
+and run again.
 """
 
 from __future__ import annotations
@@ -52,7 +52,8 @@ _ANOTHER_DIRECTORY: Final = "A restore needs empty directories: remove this one,
 class Progress(msgspec.Struct, frozen=True):
     plan: RestorePlan
     attempt: str
-    """A random id that distinguishes these directories from any others that the same node is restored into."""
+    """A random id of this restore attempt. It tells these directories apart from others into which the same node may be
+    restored."""
     layout: str
     """A digest of the planned position of every downloaded byte, which depends on the node's settings."""
     reads_done: int = 0

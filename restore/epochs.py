@@ -1,8 +1,9 @@
 """Corrects leader epochs that were damaged before their upload.
 
-No checksum covers the epoch of a batch, and the first and last batch of a range lack a neighbour that would contradict
-it. In the restored log, it would make intact batches look out of order. The point has a second source: the epoch at the
-end of each range, from the leader's checkpoint.
+No checksum covers a batch's leader epoch. A wrong epoch usually shows by comparison with the neighbouring batches, but
+not in the first or last batch of a backed-up range. In the restored log, such an epoch would make intact batches look
+out of order. So epochs are checked against a second source: the backup point records the epoch at the end of each
+range, taken from the leader's checkpoint.
 """
 
 from __future__ import annotations

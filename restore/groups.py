@@ -1,11 +1,12 @@
 """Builds the records that remove all members from the restored groups, and keep the groups' offsets within the restored
 logs.
 
-A consumer that outlived the cluster is beyond the end of the restored log, and would commit that position. Once it is
-no member, it has to join again, and continues from the restored offsets. Group epochs jump, so that a delayed request
-cannot match the epoch of a new membership.
+A consumer that outlived the original cluster has a position beyond the end of the restored log, and would commit it.
+Once it is removed from its group, it has to join again, and continues from the restored offsets. Group epochs jump, so
+that a delayed request cannot match the epoch of a new membership.
 
-Positions lie beyond a log's end only after an incomplete backup point, in which that log is older than the others.
+Committed offsets can lie beyond a log's end only if the backup point is incomplete, so that this log's data is older
+than the rest.
 """
 
 from __future__ import annotations
@@ -88,9 +89,9 @@ def membership_records(batches: Iterable[RecordBatch], now_ms: int) -> Iterator[
 def lowered_offsets(
     batches: Iterable[RecordBatch], ends: Mapping[TopicIdPartition, int]
 ) -> Iterator[CoordinatorRecord]:
-    """Yields commits that lower each committed offset beyond its log's end in `ends` to that end.
+    """Yields offset commits that move each committed offset that lies beyond the end of its log back to that end.
 
-    `batches` are from one partition of `__consumer_offsets`.
+    `ends` has the log end offsets. `batches` are from one partition of `__consumer_offsets`.
     """
     logs = {log.topic_partition: log for log in ends}
     latest = {data[2:]: (data, record) for data, record in _committed(batches, _OFFSET_TYPES)}  # Two types, one key.
@@ -136,8 +137,11 @@ def lowered_share_states(
 
 
 def _committed(batches: Iterable[RecordBatch], types: frozenset[int]) -> Iterator[tuple[bytes, Record]]:
-    """Yields the keys and records of these types that take effect, in order. As in a coordinator, a record of a
-    transaction does not replace one that was written after it."""
+    """Yields the committed records of the given key types, with their keys, in the order in which they take effect.
+
+    As in a coordinator, a transactional record is dropped if a non-transactional record with the same key was written
+    before the transaction committed.
+    """
     pending: dict[int, dict[bytes, Record]] = {}
     for batch in batches:
         for record in batch.records():

@@ -17,8 +17,9 @@ def points_with_deleted_topics(
 ) -> Iterator[tuple[PointHeader, list[str] | None]]:
     """Yields each backup point with the names of the topics that were deleted since the previous point.
 
-    A topic counts even if its name is in use again. The names are None if either point has unreadable metadata.
-    Unreadable points are left out, and their deletions are shown at the next point. Raises StoreError.
+    A deleted topic is listed even if a new topic has taken its name. The list is None if the metadata of either point
+    is unreadable. A point whose header is unreadable is skipped, and its deletions are listed at the next point. Raises
+    StoreError.
     """
     key, topics = "", dict[Uuid, str]() if numbers.start <= oldest else None
     if numbers and numbers.start > oldest:

@@ -76,8 +76,8 @@ def build_log(
     """Turns a partition's downloaded files into a complete, synced log. Raises DamagedLogError if log recovery rejects
     any downloaded batch.
 
-    `stale_ends` are the ends of the logs that an incomplete point has in an older state. The transactions that are
-    aborted because of lost offsets are added to `losses`.
+    If the backup point is incomplete, `stale_ends` has the end offsets of the logs whose data is older than the rest.
+    The transactions that are aborted because of lost offsets are added to `losses`.
     """
     directory, layout, _, _, tiered = download
     name = layout.name.topic_partition
@@ -167,8 +167,9 @@ def _end_transactions(log: Log, plan: RestorePlan, aborted: Collection[int]) -> 
 def _reset_sequences(log: Log) -> None:
     """Removes the idempotent producers from a restored log's producer state.
 
-    A surviving producer continues with a sequence beyond the restored ones, which a broker accepts only from a producer
-    that it does not know. Other replicas forget the producers when they become leaders.
+    A producer that outlived the original cluster continues with a sequence number beyond the restored ones. A broker
+    accepts such a gap only from a producer that it does not know. Other replicas forget the producers when they become
+    leaders.
     """
     state = log.producer_state
     if state.producers:

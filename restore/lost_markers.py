@@ -1,7 +1,8 @@
 """Aborts the transactions whose marker may be among the lost offsets of a partition.
 
 Without its marker, a transaction would get the outcome of the producer's next one, so aborted records could become
-visible. Therefore the next marker of a producer that had a transaction open at a gap is turned into an abort marker.
+visible. So if a producer had a transaction open when the lost offsets begin, its next marker is turned into an abort
+marker.
 """
 
 from __future__ import annotations
@@ -28,10 +29,11 @@ _COMMIT_KEY, _ABORT_KEY = (
 def abort_transactions_at_gaps(
     files: Files, directory: str, name: TopicPartition, missing: Sequence[range], open_before: Mapping[int, int]
 ) -> Iterator[tuple[int, Loss]]:
-    """Turns the next marker of each transaction that was open at lost offsets into an abort marker. Yields each such
-    producer id with the transaction's offsets. The caller must abort the transactions that have no later marker.
+    """Aborts each transaction that was open at a range of lost offsets, by rewriting its producer's next marker as an
+    abort marker. Yields the producer id and the offsets of each such transaction. The caller must abort the
+    transactions that have no later marker.
 
-    `open_before` has the first offsets of the transactions that began in the tiered part, by producer id.
+    `open_before` has the first offsets of the transactions that began in tiered storage, by producer id.
     """
     gap_starts = {each.start for each in missing}
     spans = {producer_id: (offset, offset + 1) for producer_id, offset in open_before.items()}

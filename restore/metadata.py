@@ -94,7 +94,8 @@ def _is_tiered(values: Mapping[str, str]) -> bool:
 
 
 def _with_schemas_topics(image: MetadataImage, plan: RestorePlan) -> MetadataImage:
-    """Adds a registry's topic that was created after the point, because it has to hold the highest schema ids."""
+    """Returns the metadata with an empty topic added for each schema registry topic that was created after the backup
+    point. The topic is needed to record the highest schema ids, so that none is assigned twice."""
     topics, configs = dict(image.topics.by_name), dict(image.configs.resources)
     for name in sorted(plan.highest_schema_ids.keys() - topics.keys()):
         partition = PartitionRegistration(replicas=(-1, -2, -3), directories=(), isr=(), leader=NO_LEADER)
@@ -106,8 +107,9 @@ def _with_schemas_topics(image: MetadataImage, plan: RestorePlan) -> MetadataIma
 def _registration(broker_id: int, plan: RestorePlan, directory: Uuid) -> BrokerRegistration:
     """Returns the fenced registration of a restored broker.
 
-    It has no listeners, which is how the controller recognizes it (`broker/controller/brokers.py`). That and the
-    directory id keep a broker that was formatted instead of restored from leading with empty logs.
+    It has no listeners, which is how the controller recognizes it (`broker/controller/brokers.py`). Together with the
+    directory id, this lets the controller detect a broker that was formatted instead of restored, and keep it from
+    leading with empty logs.
     """
     return BrokerRegistration(
         id=broker_id,
@@ -151,8 +153,11 @@ def _placed_topics(
 def place_replicas(
     replicas: Sequence[int], old_brokers: Sequence[int], brokers: Sequence[int], turn: int
 ) -> tuple[int, ...]:
-    """Returns the new replicas of a partition. With as many brokers as before, the assignment keeps its shape, and so
-    its spread over racks. Otherwise partitions go round robin, and `turn` is the number of this one."""
+    """Returns the replicas of a partition in the restored cluster.
+
+    With as many brokers as before, each old broker is replaced by one new broker, which preserves the spread over
+    racks. Otherwise partitions are assigned round robin, and `turn` is this partition's position in that sequence.
+    """
     if len(old_brokers) == len(brokers) and set(replicas) <= set(old_brokers):
         gone = [each for each in old_brokers if each not in brokers]
         successors = dict(zip(gone, (each for each in brokers if each not in old_brokers), strict=True))
@@ -194,7 +199,7 @@ def _configs(image: MetadataImage, plan: RestorePlan, topics: Collection[str]) -
 def _without_retention(values: Mapping[str, str]) -> dict[str, str]:
     """Returns a topic's settings with retention turned off, so that a read-only copy keeps all its records.
 
-    They also keep Apache Kafka from changing the tiered segments that the copy shares with the original.
+    These settings also keep Apache Kafka from changing the tiered segments that the copy shares with the original.
     """
     kept = {name: value for name, value in values.items() if not name.startswith("local.retention.")}
     if _is_tiered(values):

@@ -87,7 +87,8 @@ class NodeRestore:
         self.losses = Losses(skips_damage=skips_damage)
         self._holes: dict[str, list[Hole]] = {}
         self._may_repeat_writes = False
-        """Whether the next sync covers ranges whose sync may have failed in the interrupted restore."""
+        """Whether the download is resuming an interrupted restore, and has not synced yet. The ranges written until
+        then may be ones whose sync failed in the interrupted attempt, so a plain sync is not enough for them."""
         self._logs = _spread(list(self._led_logs(image)), node.config.log_dirs)
         self._reads = list(plan_reads(self._destinations()))
         self.size = sum(log.size for log in self._logs)
@@ -256,7 +257,8 @@ class NodeRestore:
                 self.node.write_checkpoints(path, logs, self._plan)
 
     def changed_partitions(self) -> set[PartitionKey]:
-        """Returns the partitions whose logs differ from their ranges in the backup."""
+        """Returns the partitions that lost offsets to damage during the restore, so that their logs differ from the
+        backup."""
         names = (log.layout.name for log in self._logs)
         return {(each.topic_id, each.partition) for each in names if self.losses.missing_offsets(each.topic_partition)}
 

@@ -14,7 +14,7 @@ class LackingSettings(NamedTuple):
     safer: dict[str, str]
     """The settings that the node needs, so that it deletes and risks no more data than the original cluster."""
     for_start: dict[str, str]
-    """The settings in `safer` for which the user has set no value on this node."""
+    """The subset of `safer` for which the user has set no value on this node."""
     others: list[str]
     """The original's other settings, as KEY=VALUE; a secret as KEY."""
 

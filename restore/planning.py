@@ -1,16 +1,19 @@
 """Chooses the backup point, decides whether the restore may take over the backup, and makes or finds the plan.
 
-An idle cluster writes nothing, so only a recorded clean stop shows that the original is gone. A restore takes over by
-writing the next point, which begins a new generation and holds the plan. That fences the original's backup. The other
-nodes of the restored cluster find the plan there.
+An idle cluster writes nothing to its backup, so only a clean stop recorded in the backup proves that the original
+cluster is no longer running. A restore takes over by writing the next point, which begins a new generation and holds
+the plan. From then on, the original cluster cannot write to the backup. The other nodes of the restored cluster find
+the plan there.
 
 Each node records the end of its restore in `restores/GENERATION/NODE`. So a plan is used once per node, and a second
-restore gets higher epochs and ids even if the cluster of the first has never written a point.
+restore gets higher epochs and ids even if the first restored cluster has never written a point.
 
-A copy writes nothing. Its plan is derived from the point, so that its nodes agree without a record.
+A restore that makes a copy of the cluster writes nothing to the backup. Its plan is derived from the point, so all its
+nodes compute the same plan.
 
 `--topics` adds `_schemas`, and for tiered topics `__remote_log_metadata`. Group offsets are left out unless it names
-`__consumer_offsets`. `--at` passes over unreadable points, unless one of them may be the point of that time.
+`__consumer_offsets`. `--at` skips unreadable points, unless one of them might be the right point for the requested
+time.
 """
 
 from __future__ import annotations
@@ -138,10 +141,13 @@ class Planner:
         return *self._new_plan(random.uuid(), now_ms), True
 
     def _source_of(self, plan: RestorePlan) -> int | None:
-        """Returns the number of a point with the plan's records; None if all have expired.
+        """Returns the number of a backup point that still has the records which the plan restores; None if all such
+        points have expired.
 
-        The nodes that have started may expire an old point before the last node is restored. The restore's own copy of
-        it stays, because it is the last complete point for as long as a partition waits for that node."""
+        Nodes that were restored first may already run, and expire the original point before the last node is restored.
+        The copy of that point which the restore appended to the backup is then used. It does not expire, because it is
+        the last complete point for as long as a partition waits for an unrestored node.
+        """
         latest = self._latest
         if plan.point >= latest.oldest:
             return plan.point
@@ -293,9 +299,8 @@ class Planner:
         return raised
 
     def take_over(self, plan: RestorePlan, state: BackupState) -> None:
-        """Takes over the backup for the restored cluster, by appending a copy of the restored point that begins the
-        plan's generation.
-        """
+        """Makes the restored cluster the owner of the backup. It appends a copy of the restored point, which begins a
+        new generation and holds the plan."""
         number = self._latest.number + 1
         dated = with_next_time(self._latest, plan.time_ms)
         header = PointHeader(
@@ -330,8 +335,11 @@ class Planner:
             raise RestoreError(f"{error}. {_NEEDS_WRITES}") from None
 
     def request_upload(self, plan: RestorePlan, changed: Collection[PartitionKey]) -> None:
-        """Adds a point which makes the restored cluster upload these partitions again. Otherwise its backup would keep
-        their damage, and the commit markers that the restore has turned into abort markers."""
+        """Appends a backup point that makes the restored cluster upload the `changed` partitions again.
+
+        Otherwise the backup would still have their damaged ranges, and the commit markers that the restore has turned
+        into abort markers.
+        """
         for _ in range(_APPEND_ATTEMPTS if changed else 0):
             latest = self._latest_of(plan)
             state = self._chain.state(latest.number)
@@ -382,7 +390,8 @@ def current_plan(chain: Chain, latest: PointHeader) -> RestorePlan | None:
 
 
 def find_point(chain: Chain, latest: PointHeader, number: int | None, at_ms: int | None) -> int:
-    """Returns the number of the point with this number or time; by default the newest. Raises RestoreError."""
+    """Returns the number of the backup point selected by `number`, or by the time `at_ms`; by default the newest.
+    Raises RestoreError if there is no such point."""
     if number is not None and not latest.oldest <= number <= latest.number:
         raise RestoreError(f"there is no point {number}: the backup has {latest.oldest} to {latest.number}")
     if at_ms is None:

@@ -79,8 +79,8 @@ def restore(
     """Restores the nodes from the backup in `store`. Raises RestoreError. After an error or a crash, the same call
     continues the restore.
 
-    `fork_store` is the place of a fork's future backup. If the backup `is_encrypted`, that place gets an encrypted id,
-    so that a fork which starts without the secret does not copy the records there in the clear.
+    `fork_store` is the store to which a forked cluster will write its own backup. With `is_encrypted`, an encrypted id
+    is written to that store, so that a fork which starts without the secret cannot upload its records unencrypted.
     """
     directories = [NodeDirectories(config, files) for config, files in nodes]
     planner = None

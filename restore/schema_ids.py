@@ -1,6 +1,7 @@
 """Keeps the schema registry from assigning an id twice.
 
-Serializers cache ids. If the id of a lost schema went to another one, records would be decoded with the wrong schema.
+Serializers cache ids. If the id of a lost schema were assigned to another schema, records would be decoded with the
+wrong schema.
 """
 
 from __future__ import annotations
@@ -17,8 +18,8 @@ from restore.plan import SCHEMA_ID_GAP
 def raised_ids(records: Iterable[Record], earlier: Mapping[str, int]) -> dict[str, int]:
     """Returns, for each schema context, the id above which the restored registry continues.
 
-    `records` are those of the registry's topic, in any order. `earlier` is the result of the previous restore, whose
-    record the backup may not have yet.
+    `records` are those of the registry's topic, in any order. `earlier` is this function's result in the previous
+    restore, which may not have reached the backup yet.
     """
     state = State(Config())
     for record in records:

@@ -23,7 +23,8 @@ _COPY_BYTES: Final = 1 << 20
 _SEGMENTS_PER_RETENTION_MAX: Final = 1000
 """The most segments into which one retention period is divided.
 
-Compaction joins segments, so a tiny `segment.ms` does not mean that the original had that many.
+Without this limit, a tiny `segment.ms` could give far more segments than the original log had, since compaction merges
+segments.
 """
 
 

@@ -44,8 +44,8 @@ def concurrent_map(function: Callable[[Any], T], items: Iterable[Any], /) -> Ite
 def release_large_buffers_at_once() -> None:
     """Tells glibc to return large freed buffers to the system at once.
 
-    Otherwise each thread keeps its own, which doubles the memory of a long download. This lasts for the process, so it
-    is not for a node.
+    Otherwise each thread keeps its freed buffers, which doubles the memory use of a long download. The setting lasts
+    until the process exits, so a node must not call this.
     """
     with suppress(OSError, AttributeError):
         ctypes.CDLL(None).mallopt(_M_MMAP_THRESHOLD, 1 << 20)
@@ -62,7 +62,7 @@ def open_retrying_backup(location: StoreLocation, secret: BackupSecret | None) -
 class RetryingStore:
     """Wraps an object store, and retries reads, creates and copies after transient errors.
 
-    A retried `create` may find its own object.
+    A retried `create` may find that the object exists, because its earlier attempt has succeeded.
     """
 
     def __init__(self, store: ObjectStore, sleep: Callable[[float], None] = time.sleep) -> None:

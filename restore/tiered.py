@@ -1,14 +1,16 @@
 """Restores the part of a log that is in tiered storage.
 
 The backup has only the records after that part. The restored cluster reads the rest from the original's remote
-segments, and needs just the leader epochs and producers from the last of them. A fork must not depend on objects that
-the original deletes, so it downloads those segments, and its topics are no longer tiered.
+segments, and only takes the leader epochs and the producer state from the last remote segment. A fork must not depend
+on objects that the original deletes, so it downloads those segments, and its topics are no longer tiered.
 
-Remote segments are deleted only after the last point that needs them has expired. After the restore of an earlier
-point, an undone restore, or a step back of the clock by over a minute, none is deleted until all points from before
-have expired. Segments that the original copied after the restored point stay in the bucket unused. If
-`__remote_log_metadata` is stale in an incomplete point, records that were tiered and left the disk between two points
-count as damage.
+Remote segments are deleted only after the last point that needs them has expired. Three events suspend all deletion
+until every point from before the event has expired: the restore of an earlier point, an undone restore, and the clock
+going back by over a minute.
+
+Segments that the original cluster uploaded after the restored point stay in the bucket unused. An incomplete point may
+have an outdated copy of `__remote_log_metadata`. Records that were tiered and deleted locally between two points are
+then reported as damage.
 """
 
 from __future__ import annotations
@@ -203,7 +205,8 @@ class TieredSource:
     def download(
         self, wanted: RemoteRange, files: Files, directory: str, losses: Losses, before_rename: Callable[[], None]
     ) -> None:
-        """Writes the batches of the range as a segment, unless an earlier attempt has done that."""
+        """Downloads a range of a remote segment into a local file in `directory`, unless an earlier attempt has already
+        done so."""
         path = f"{directory}/{download_name(wanted.start_offset)}"
         if files.exists(path):
             return
@@ -229,7 +232,8 @@ class TieredSource:
 def _ranges(
     name: TopicIdPartition, remote: RemotePartition, offset: int, lineage: Lineage, losses: Losses
 ) -> list[RemoteRange]:
-    """Returns the segments that have the log from the offset on."""
+    """Returns the ranges of remote segments that hold a partition's log from `offset` on. Offsets that no segment
+    covers are reported to `losses`."""
     ranges = []
     while offset < lineage.end_offset:
         segment = remote.find(offset, lineage)

@@ -1,11 +1,12 @@
 """Checks a backup without writing anything.
 
-Every retained point must follow from the one before, and the objects that it names must exist with their sizes. One
-point, or all, are then read with the code of a restore: what its plan needs, the ranges, and the remote segments, as a
-fork reads them. Only one full point and the points that build on it are in memory at a time.
+Every retained backup point must be consistent with the previous one, and the objects that it names must exist and have
+the recorded sizes. Then one point, or all, are read with the same code as in a restore. This covers the inputs of the
+restore plan, the backed-up records, and the remote segments. Only one full point and the points that build on it are in
+memory at a time.
 
-A point that expires during the run is no damage. If it is the newest one, `verify` begins again, at most twice.
-Planning the reads of 720 simulated points with 385,000 ranges took 215 MB.
+A point that expires during the run is not reported as damage. If the newest point expires, `verify` begins again, at
+most twice. Planning the reads of 720 simulated points with 385,000 ranges took 215 MB.
 """
 
 from __future__ import annotations
@@ -114,10 +115,8 @@ class _Verifier:
     # Points.
 
     def _runs(self) -> list[range]:
-        """Returns the ranges of point numbers from each full point up to the next.
-
-        An unreadable point may be left out.
-        """
+        """Splits the backup's point numbers into runs, oldest first. Each run is a full point and the incremental
+        points that follow it. An unreadable point may be in no run."""
         runs, number = [], self._latest.number
         while number >= self._latest.oldest:
             point = self._point_or_problem(number)
@@ -214,7 +213,7 @@ class _Verifier:
     ) -> Iterator[Read[None]]:
         """Yields the read requests for the ranges that have not been read yet.
 
-        If there are many, it decodes the partitions once for each group of objects.
+        To limit memory, the objects are handled in groups, and the partitions are decoded again for each group.
         """
         before, after = self._read_ranges, dict[str, bytearray]()
         counts: Counter[str] = Counter()
