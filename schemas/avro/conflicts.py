@@ -44,8 +44,10 @@ class Conflicts:
                 raise InvalidValueError(f"Clients would read another value. {describe_conflict(name)}")
 
     def check_read(self, data: bytes) -> None:
-        """Raises InvalidValueError if some conflicting definitions can decode the bytes, but none of them gives the
-        value that this schema decodes.
+        """Checks that encoded bytes are not ambiguous, when the schema's references define a type in conflicting ways.
+
+        Raises InvalidValueError if the bytes can be decoded with a conflicting definition, but no such decoding equals
+        this schema's own.
         """
         own = self._read(self._own, data)
         for name, decoders in self._decoders.items():

@@ -30,9 +30,8 @@ class Form(Enum):
     PLAIN = auto()
     AVRO_JSON = auto()
     DEFAULT = auto()
-    """The convention for a field's default: a string for a decimal is its bytes, and a union takes the first branch
-    that fits.
-    """
+    """The convention for a field's default value. A string given for a decimal holds the decimal's bytes, and a union
+    takes the first branch that the value fits."""
 
 
 class Encoder:

@@ -163,9 +163,10 @@ def _decimal_text(scale: int, raw: bytes) -> str | None:
 
 
 def _padded_if_numeric(raw: bytes) -> str | None:
-    """Returns a decimal's bytes with a leading zero byte if they look like a number, and otherwise None.
+    """Returns a decimal's bytes as text with a leading zero byte if they could be mistaken for digits, and otherwise
+    None.
 
-    The padding keeps the value, and distinguishes the bytes "1" from the number 1.
+    The zero byte does not change the decimal's value, but it distinguishes the bytes "1" from the number 1.
     """
     text = raw.decode("latin-1")
     return f"\0{text}" if _NUMERIC.fullmatch(text) else None

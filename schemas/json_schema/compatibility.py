@@ -251,9 +251,8 @@ class _Comparison:
         return faults
 
     def _check_covered(self, schema: Node, writer: Shape, step: Step) -> Faults:
-        """Checks that a property or item added by the reader accepts the values that the writer allowed in
-        its place.
-        """
+        """Checks a property or item that only the reader's schema declares. It must accept all values that the writer's
+        schema allowed for undeclared properties or items at that place."""
         before = self._schema_for_others(writer, step)
         faults: list[Fault] = (yield self._compare(schema, before, step)) if before else []
         if faults:
@@ -383,10 +382,8 @@ def _each_item(shape: Shape) -> Node | None:
 
 
 def _rest(shape: Shape) -> tuple[Node | None, Node | None]:
-    """Returns a shape's subschemas for additional and for unevaluated properties or items.
-
-    `true` for the additional ones is returned as None, which means the same.
-    """
+    """Returns two subschemas of an object or array: the one for additional properties or items, and the one for
+    unevaluated properties or items. If the first is `true`, it is returned as None, which means the same."""
     if shape.kind == "object":
         additional, unevaluated = shape["additionalProperties"], shape["unevaluatedProperties"]
     else:
@@ -410,8 +407,6 @@ def _has_default(node: Node) -> bool:
 
 
 def _is_bytes(shape: Shape) -> bool:
-    """Whether a subschema has `connect.type` bytes.
-
-    Kafka Connect has written those with several JSON types, which count as compatible.
-    """
+    """Whether a subschema has `"connect.type": "bytes"`. Kafka Connect has declared such fields with different JSON
+    types, and these count as compatible with each other."""
     return isinstance(shape.node.source, dict) and shape.node.source.get("connect.type") == "bytes"

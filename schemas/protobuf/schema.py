@@ -41,9 +41,8 @@ class ProtobufSchema(Schema):
         self.field_names = tuple(field.name for each in file.messages for field, _ in each.all_fields())
 
     def _with_messages(self) -> Unit:
-        """Returns the file whose messages the schema's values use: its own, or the imported file if the schema has no
-        types and exactly one public import.
-        """
+        """Returns the .proto file that defines the messages of this schema's values. This is normally the schema's own
+        file. If that file has no types and exactly one public import, it is the imported file."""
         file = self._unit.file
         if file.messages or file.enums or len(file.public_imports) != 1:
             return self._unit
