@@ -10,6 +10,6 @@ another one continues. `SEEN` holds a copy of the data that the bridge has proce
 change from stale data.
 
 If the cluster and a tool change the same thing, the cluster wins, except for individual settings. The bridge never
-writes to the metadata of an Apache Kafka cluster, so that a migrated one can still be rolled back. Topic settings are
-read at 200 topics per second, and the start time and memory grow with the partitions.
+writes to a ZooKeeper path that holds an Apache Kafka cluster's metadata, so that a migrated cluster can still be rolled
+back. Topic settings are read at 200 topics per second, and the start time and memory grow with the partitions.
 """

@@ -88,7 +88,11 @@ def plan_configs(paths: Iterable[str], cluster: Snapshot, tree: Tree) -> Plan:
 
 
 def _pending_changes(path: str, there: Config, noted: Config, known: Config | None) -> Alter | None:
-    """Returns a tool's changes that the cluster does not have yet."""
+    """Returns the changes that a tool has made in a config znode and that the cluster does not have yet, or None.
+
+    `there` is the znode's content, `noted` the bridge's last copy of it, and `known` the cluster's settings, if they
+    have been read.
+    """
     changes = {key: value for key, value in there.items() if noted.get(key) != value}
     deletions = [key for key in noted if key not in there]
     if known is not None:

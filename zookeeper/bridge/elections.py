@@ -3,8 +3,9 @@
     /admin/reassign_partitions            {"version":1,"partitions":[{"topic":"a","partition":0,"replicas":[1,2]}]}
     /admin/preferred_replica_election     {"version":1,"partitions":[{"topic":"a","partition":0}]}
 
-A partition stays in the first znode until its reassignment is completed or cancelled; the tool sees that when the znode
-disappears. A copy records the reassignments that were submitted, so a cancelled one is not submitted again.
+A partition stays in /admin/reassign_partitions until its reassignment is completed or cancelled. The znode is deleted
+when no partition is left, which tells the tool that the work is done. The bridge keeps a copy of the reassignments that
+it has submitted, so that it does not submit a cancelled one again.
 """
 
 from __future__ import annotations

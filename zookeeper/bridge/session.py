@@ -109,7 +109,8 @@ class Session:
     def _read_ownership(self) -> Tree:
         """Reads the znodes that show whether a bridge or Apache Kafka owns this ZooKeeper path.
 
-        The bridge's marker is read last: if it is absent then, the znodes read before it were not written by a bridge.
+        The bridge's marker znode is read last. If it does not exist at that point, no bridge can have written the
+        znodes that were read before it.
         """
         ids = [f"{BROKERS}/{name}" for name in self._names(BROKERS)]
         topics = {topic_path(name): Node() for name in self._names(TOPICS)}

@@ -35,8 +35,8 @@ class BridgeRunner:
     def ensure(self, session: int) -> None:
         """Starts the bridge thread unless it is running.
 
-        It is restarted if `session`, the count of the node's ZooKeeper sessions, has changed, because it then needs a
-        new client too (see connection.py).
+        `session` counts the node's ZooKeeper sessions. If it has changed, the thread is restarted, because the bridge
+        then needs a new ZooKeeper client too (see connection.py).
         """
         is_recent = time.monotonic() - self._began_s < AGAIN_S
         if self._thread is not None and session == self._session and (self._thread.is_alive() or is_recent):
@@ -100,7 +100,8 @@ class BridgeRunner:
 
 
 def _remove_other_cluster(zookeeper: KazooClient, cluster_id: str) -> None:
-    """Deletes the znodes left by the bridge of a cluster that this one has replaced.
+    """Deletes the znodes that the bridge of an earlier cluster has left, after this cluster has replaced that one in
+    ZooKeeper.
 
     The bridge's marker znode is deleted last, so that a crash in between is harmless.
     """

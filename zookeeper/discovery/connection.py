@@ -4,9 +4,9 @@
 After any failure the next call creates a new client. A ZooKeeper that has lost its data would reject the old client
 forever, because that client has seen later transactions.
 
-With `zookeeper.set.acl=true` only the node's login may change new znodes. Otherwise they inherit their parent's ACL.
-ZooKeeper hides digests from a client without ADMIN: such users are left out with a warning, and all who may create
-znodes get ADMIN instead.
+With `zookeeper.set.acl=true` only the node's login may change new znodes. Otherwise new znodes inherit their parent's
+ACL. A client without the ADMIN permission cannot read other users' password digests in that ACL. Those users are then
+left out, with a warning, and everyone who may create znodes gets ADMIN.
 """
 
 from __future__ import annotations

@@ -33,7 +33,8 @@ class Member(Struct, frozen=True):
     advertised: Address
     """The advertised address of the node's inter-broker listener."""
     direct: Address
-    """The inter-broker listener's port at the controller's host, for clients that cannot reach `advertised`."""
+    """An alternative address of the node's inter-broker listener, for when `advertised` is unreachable. It combines the
+    controller listener's host with the inter-broker port."""
     is_generated: bool = False
     """Whether the node's id was assigned through ZooKeeper, rather than set in its configuration."""
 
@@ -73,10 +74,10 @@ class Presence(Struct, frozen=True):
     is_running: bool = False
     leads: bool = False
     seen: tuple[str, ...] = ()
-    """The tokens of the waiting processes that this process has seen.
+    """The tokens of the processes that this process has seen waiting to start.
 
-    A presence znode outlives a killed process, so finding its own token here is a waiting process's only proof that
-    this one is alive.
+    A presence znode remains for a while after its process is killed. So a waiting process takes another process for
+    alive only once it finds its own token in that process's list.
     """
 
 

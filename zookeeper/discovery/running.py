@@ -1,10 +1,11 @@
 """Decides a running node's next step, from its role in the quorum and the contents of ZooKeeper. This module does no
 I/O.
 
-An empty node may have founded a second cluster while the first could not reach an emptied ZooKeeper. If the first
-returns within ten minutes, the nodes of the second stop, and keep their data; after that both keep running. If two of
-three voters have lost their disks, the third continues alone after 10 s. A broker that has applied lost changes then
-stops; after a restart it follows the quorum, and marks unknown topics as stray.
+If ZooKeeper loses its data while the running cluster cannot reach it, an empty node may found a second cluster. If the
+original cluster reconnects within ten minutes, the second cluster's nodes stop, and keep their data. If it reconnects
+later, both clusters keep running. If two of three voters have lost their disks, the third continues alone after 10 s. A
+broker that has applied metadata changes which the remaining voter lacks then stops. After a restart it follows the
+quorum, and marks unknown topics as stray.
 """
 
 from __future__ import annotations
@@ -20,9 +21,8 @@ from zookeeper.discovery.starting import is_taken, why_abandoned, why_not_beside
 LEADERLESS_S: Final = 10.0
 """How long Raft may take to elect a leader before a node concludes that it cannot."""
 YOUNG_MS: Final = 10 * 60_000
-"""The age up to which a cluster that was founded by mistake gives way to the running cluster that it replaced in
-ZooKeeper.
-"""
+"""How long after its founding a new cluster still stops in favour of the running cluster that it has mistakenly
+replaced in ZooKeeper."""
 
 
 class NodeState(NamedTuple):
@@ -108,9 +108,10 @@ def _beside_other(own: NodeState, view: View, theirs: Roster) -> Step:
 
 
 def _lost_majority(own: NodeState, view: View, roster: Roster) -> dict[int, str]:
-    """Returns all other voters if every one of them has come back with another disk, and otherwise an empty dict.
+    """Returns the other voters if all of them have come back with new disks, and otherwise an empty dict.
 
-    Both the metadata log and the roster may be out of date, so this must hold for the voters of each.
+    The voters are listed both in the metadata log and in the roster in ZooKeeper. Either list may be out of date, so
+    the condition must hold for both.
     """
     is_voter = own.voters.get(own.node_id) == own.presence.directory
     if not is_voter or own.leaderless_s < LEADERLESS_S or any(each.leads for each in view.others):

@@ -16,9 +16,10 @@ from zookeeper.discovery.roster import Member, Presence, Roster, View, lost_vote
 
 OWN_CHROOT: Final = "give this cluster a chroot of its own: zookeeper.connect=HOST:PORT/NAME"
 UNNAMED_DELAYS: Final = 6
-"""The number of founding delays to wait before replacing a cluster whose voters may have returned without their ids.
+"""How long an empty node waits before it founds a new cluster in place of the old one, if it is unsure whether all old
+voters have lost their disks. The unit is the normal delay before founding a cluster.
 
-A node without an id may be a returning voter or an additional node, so the wait is longer.
+The wait is longer because a node that has no id yet may be either a returning voter or an additional node.
 """
 
 
@@ -45,9 +46,8 @@ class FoundCluster(NamedTuple):
     node_id: int
     roster: Roster
     delays: int = 1
-    """For how many founding delays the decision must stay unchanged before it is carried out, so that nodes with data
-    have time to appear.
-    """
+    """How long this decision must stay unchanged before it is carried out, as a multiple of the normal delay before
+    founding a cluster. The wait gives nodes with data time to appear."""
 
 
 class JoinCluster(NamedTuple):

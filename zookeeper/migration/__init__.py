@@ -12,10 +12,10 @@
 
 Start with `commands.py`. The whole cluster becomes one metadata snapshot, the same for all voters, in an epoch above
 those of its controllers. Ids that ZooKeeper lacks are derived, not random, so the command can run again at any time.
-The rollback compares the wanted znodes with the existing ones, and can be interrupted too. Meanwhile the migration owns
-`/controller`, which keeps old brokers from leading. Until the migration is final, the metadata has
-`barnabas.compatible.release`: features that old brokers cannot read stay at level 0, and `meta.properties` keeps their
-format.
+The rollback compares the wanted znodes with the existing ones, and can be interrupted too. While the cluster is
+migrated, the migration owns `/controller`, which keeps old brokers from leading. Until the migration is final, the
+metadata has `barnabas.compatible.release`: features that old brokers cannot read stay at level 0, and `meta.properties`
+keeps their format.
 
 Counterparts: kafka.zk.migration, KRaftMigrationDriver (KIP-866), which need the old cluster to run beside the new.
 """

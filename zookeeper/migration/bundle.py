@@ -1,9 +1,9 @@
 """Writes the migration's output directory: node-ID.properties for each node, and one metadata snapshot for all nodes.
 
 The snapshot is in Raft's format. Each node puts it into its metadata log at its first start (takeover.py), and so all
-voters begin with the same committed records. Its epoch is above those of the old controllers; `--undo` leaves a higher
-epoch in ZooKeeper than the nodes had. So of two snapshots, or of a snapshot and a metadata log, the one with the higher
-epoch is the more recent.
+voters begin with the same committed records. The snapshot's epoch is above those of the old controllers. In turn,
+`--undo` stores an epoch in ZooKeeper that is above those of the KRaft nodes. So a higher epoch always means more recent
+metadata, in a snapshot or in a metadata log.
 """
 
 from __future__ import annotations

@@ -54,9 +54,9 @@ AT_ONCE: Final = 32
 class Departure(NamedTuple):
     """The status of an already migrated cluster, which is printed in place of a plan.
 
-    ZooKeeper's data is as old as the migration's files. A plan made from it is valid only until a node has served.
-    Nodes do not talk to ZooKeeper, so they are detected by their ports: something responds at the address of a
-    broker that is not registered in ZooKeeper.
+    ZooKeeper still has the metadata from the time of the migration, so a new plan made from it would be out of date
+    once a KRaft node has run. KRaft nodes do not register in ZooKeeper. One is taken to be running if something
+    responds at the address of an old broker that is not registered there.
     """
 
     since: str

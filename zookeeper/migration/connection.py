@@ -106,8 +106,8 @@ class ZooKeeper:
     # ---- changing
 
     def claim(self, data: bytes, controller_epoch_version: int) -> bool:
-        """Creates a persistent /controller, unless a controller was elected since the epoch was read. Returns whether
-        it did."""
+        """Creates /controller as a persistent znode, and returns True. Returns False if the znode exists with other
+        data, or if a controller was elected since /controller_epoch was read at `controller_epoch_version`."""
         with _translate_errors(self.address):
             known = {CONTROLLER_EPOCH: controller_epoch_version} if controller_epoch_version >= 0 else {}
             if self._is_made([Change(CONTROLLER, data)], known):

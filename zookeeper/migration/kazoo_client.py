@@ -81,11 +81,13 @@ def new_client(address: str, login: Login, session_s: float, retry: KazooRetry |
 
 
 def inherit_acl(client: KazooClient, parent: Sequence[ACL]) -> list[ACL]:
-    """Returns the ACL for a new znode, given that of its parent as this client has read it.
+    """Returns the ACL for a new znode, given its parent's ACL as this client has read it.
 
-    ZooKeeper shows a digest as `USER:x` to clients without ADMIN (ZOOKEEPER-1392), and a copy of that would match
-    nobody. The client's own digest is restored, and the others are left out. In their place, identities that may create
-    znodes get ADMIN, so that the ACL can still be changed; they could have chosen any ACL for the znode anyway.
+    A client without the ADMIN permission sees each digest entry masked as `USER:x` (ZOOKEEPER-1392), and a copy of that
+    entry would match nobody. So the client's own digest is filled in again, and other masked entries are left out.
+
+    If any entry is left out, identities that may create znodes get ADMIN, so that someone can still change the ACL.
+    This gives them no new power, since they could have created the znode with any ACL.
     """
     logins = (text.partition(":") for scheme, text in client.auth_data if scheme == "digest")
     own = {f"{user}:x": make_digest_acl_credential(user, password) for user, _, password in logins}
@@ -153,7 +155,7 @@ def begin_changes(
     client: KazooClient, changes: Sequence[Change], acl_of: Callable[[str], list[ACL]], known: Mapping[str, int]
 ) -> Any:
     """Starts a transaction without waiting. It fails if a znode's version differs from that in `known`. The response
-    has a result for each of `known`, and then for each change."""
+    has one result for each version check in `known`, followed by one for each change."""
     transaction = client.transaction()
     for path, version in known.items():
         transaction.check(path, version)

@@ -112,7 +112,8 @@ def release_number(release: str) -> tuple[int, ...]:
 
 
 def secrets_of(brokers: Sequence[OldBroker]) -> Secrets:
-    """Returns the secrets that encrypt the brokers' passwords. Any of them decrypts the cluster-wide defaults."""
+    """Returns each broker's `password.encoder.secret`, by broker id. The first broker's secret is also returned under
+    `<default>`, to decrypt the cluster-wide settings."""
     with_secret = [broker for broker in brokers if PASSWORD_SECRET in broker.settings]
     secrets = {str(broker.id): broker.settings[PASSWORD_SECRET] for broker in with_secret}
     return {"<default>": next(iter(secrets.values())), **secrets} if secrets else {}

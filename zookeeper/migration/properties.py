@@ -247,7 +247,8 @@ def _listener_settings(broker: OldBroker, quorum: Quorum) -> dict[str, str]:
 
 
 def login_settings(broker: OldBroker, listener_name: str, protocol: str) -> dict[str, str]:
-    """Returns the controllers' authentication settings, which are the brokers' inter-broker settings."""
+    """Returns the authentication settings for the controller listener, copied from the old broker's inter-broker
+    listener."""
     prefix = f"listener.name.{listener_name.lower()}."
     if protocol != "SSL" and not protocol.startswith("SASL_"):
         return {}
