@@ -57,9 +57,9 @@ class Api:
     on_controller: str | None = None
     """The handler module on controller listeners, if it differs from `name`."""
     lowest_advertised: int | None = None
-    """The minimum version in ApiVersions, if it must be lower than the lowest supported one."""
+    """The minimum version to advertise in ApiVersions, where clients need it to be lower than the supported minimum."""
     cancel_on_disconnect: bool = False
-    """Whether a waiting request is cancelled when its client disconnects. Only reads can be."""
+    """Whether a waiting request is cancelled when its client disconnects. This is set only for APIs that read."""
 
     @property
     def name(self) -> str:
@@ -104,8 +104,8 @@ TOKENS: Final = "delegation_token_changes"
 SHARE_STATE: Final = "share_state"
 
 BY_CONTROLLER: Final = frozenset({RAFT, CONTROL, HEARTBEAT, ACLS})
-"""The handler modules that pass requests to `ControllerRequests`. It checks the ACLs itself, because it also receives
-requests that brokers forward with their original principal.
+"""The handler modules that pass requests to `ControllerRequests`. That class checks the ACLs itself, because it also
+receives forwarded requests, which carry the original client's principal.
 """
 
 _ACT: Final = requires(of_cluster(Operation.CLUSTER_ACTION))
@@ -113,7 +113,7 @@ _ACT: Final = requires(of_cluster(Operation.CLUSTER_ACTION))
 _ALTER: Final = requires(of_cluster(Operation.ALTER))
 _DESCRIBE: Final = requires(of_cluster(Operation.DESCRIBE))
 _CREATE_TOKENS: Final = requires(each=[RequiredAcl(Operation.CREATE_TOKENS, ResourceType.USER)])
-"""The ACL requirement of CreateDelegationToken. It applies only to a token for another user."""
+"""The ACL requirement of CreateDelegationToken. It applies only if the sender requests a token for another user."""
 
 
 def _group(operation: Operation) -> RequiredAcl:

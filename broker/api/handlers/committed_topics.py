@@ -1,4 +1,4 @@
-"""Checks and resolves the topics of OffsetCommit and TxnOffsetCommit requests, which may use names or ids.
+"""Checks and resolves the topics of OffsetCommit and TxnOffsetCommit requests, given by name or by id.
 
 Only offsets of existing partitions reach the coordinator.
 """
@@ -30,7 +30,7 @@ TopicResult = TypeVar(
 def split_committable(
     topics: Sequence[Topic], context: RequestContext, *, by_id: bool
 ) -> tuple[list[Topic], list[tuple[Topic, ErrorCode]]]:
-    """Splits topics into committable ones, with both name and id, and error results for the rest."""
+    """Returns the topics whose offsets may be committed, with both name and id filled in, and errors for the rest."""
     image = context.node.metadata.image.topics
     hidden: Container[str] = ()
     if context.node.authorizer is not None:

@@ -1,7 +1,7 @@
 """The broker's validation of configuration changes, before the controller stores them.
 
 A change for one broker must be sent to that broker, because only it can validate the result. So this module checks the
-broker id, and whether this node could run with its new configuration or the new cluster default. Each resource is
+broker id. It also checks that this node could run with the changed broker settings or cluster default. Each resource is
 checked separately, and results are in request order. Counterpart: ConfigAdminManager.
 """
 
@@ -55,7 +55,8 @@ def alter(
     """Forwards the changes that must be stored to the controller, and returns a result for every resource.
 
     `handle_locally` validates a resource or raises ApiError, and returns whether the controller can be skipped. Broker
-    resources are authorized first, because validation reads the files that settings name and reports on them.
+    resources are authorized first, because validation opens the files named in the settings, and its errors reveal
+    information about those files.
     """
 
     def handle(resource: Any) -> bool:
@@ -190,7 +191,10 @@ def check_own_id(name: str, context: AnyContext) -> None:
 
 
 def stored_settings(name: str, context: RequestContext) -> dict[str, str]:
-    """Returns the stored settings of a broker, or the cluster default, that this node can use."""
+    """Returns the dynamic settings stored for broker `name`, without those that this node cannot use.
+
+    An empty name selects the cluster default.
+    """
     stored = context.node.metadata.image.configs.of(ConfigResource(ResourceType.BROKER, name))
     return usable_settings(stored, is_cluster_default=not name)
 

@@ -36,9 +36,11 @@ def handle(request: TokenRequest, context: AnyContext) -> HandlerResult:
 async def _create_unless_revoked(
     request: CreateDelegationTokenRequest, credential: UsedCredential, context: AnyContext
 ) -> Any:
-    """Withholds the HMAC of a token that the controller creates just after it has removed the user's others.
+    """Creates a delegation token, but withholds it if the sender's credential has been revoked meanwhile.
 
-    Once this node's metadata has the token, it also has any earlier revocation.
+    The controller may create the token just after it has removed the user's other tokens, and the client must not get
+    its HMAC then. So this waits until the new token is in this node's metadata, which by then includes any earlier
+    revocation. After a revocation, the connection is closed without a response.
     """
     response = await context.ask_controller(request)
     clock = context.node.clock

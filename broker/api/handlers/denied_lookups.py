@@ -1,7 +1,8 @@
-"""Distinguishes the denied lookups of a working client from those that keep a client from working.
+"""Tells harmless authorization failures of Metadata and FindCoordinator from those that keep a client from working.
 
-Libraries repeat Metadata and FindCoordinator by themselves: for a topic that the application has named once, or for the
-group of a consumer that neither joins it nor commits. So repetition alone does not show that anything fails.
+Client libraries repeat these lookups automatically, for example for a topic that the application used only once, or for
+the group of a consumer that never joins or commits. So repeated denials alone do not show that the application is
+failing.
 """
 
 from __future__ import annotations
@@ -16,10 +17,10 @@ from protocol.extensions.refusals import RefusalKey, RefusalKind
 
 
 def assess_denied_lookup(context: RequestContext, resource: ResourceType, names: Iterable[str]) -> None:
-    """Determines whether a denied lookup comes from a client that otherwise works, and if so marks the denials.
+    """Marks the denials of a Metadata or FindCoordinator lookup as harmless if the client otherwise works.
 
-    A client works if its connection produces or fetches records. The authorizer has already stored the denials; of very
-    many names it stores only the first in sorted order.
+    A client counts as working if its connection produces or fetches records. The authorizer has already recorded the
+    denials. If there are very many names, it records only the first ones in sorted order.
     """
     if not context.connection.uses_records:
         context.connection.watch_for_records()

@@ -1,7 +1,8 @@
 """DescribeClientQuotas (API key 48), versions 0-1: the quotas of the entities that a filter matches.
 
-A component matches a name, the default of its type, or any of the type. A strict filter matches only entities that have
-no other types. Counterpart: ClientQuotasImage.describe (KIP-546).
+Each component of the filter names an entity type, and matches an exact name, the default entity, or any entity of that
+type. A strict filter excludes entities that also have a type which the filter does not name. Counterpart:
+ClientQuotasImage.describe (KIP-546).
 """
 
 from __future__ import annotations

@@ -144,8 +144,10 @@ def _describe_public(status: Status[Any], request: DescribeConfigsRequest, conte
 
 
 def _is_allowed_alone(resource: Resource, status: Status[Any] | None, context: AnyContext) -> bool:
-    """Whether the request's only key is a node status that needs just Describe on the cluster, and the sender has that
-    permission. DescribeConfigs is then not required.
+    """Whether the sender may read the requested node status without the DescribeConfigs permission.
+
+    That is the case if the status is the request's only key, it needs only Describe on the cluster, and the sender has
+    that permission.
     """
     if status is None or status.access is not Access.DESCRIBE or not _is_one_broker(resource):
         return False

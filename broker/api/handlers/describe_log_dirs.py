@@ -82,7 +82,11 @@ async def _result(
 
 
 def _lag(log: Log, replicas: ReplicaManager, *, is_future: bool) -> int:
-    """Returns the lag of a future log behind the current one, or of any other log behind the high watermark."""
+    """Returns a log's offset lag for DescribeLogDirs.
+
+    For a future log (a copy being moved to another directory), this is the distance to the end of the current log. For
+    any other log, it is the distance to the high watermark.
+    """
     replica = replicas.find(*log.topic_partition)
     if replica is None:
         return LAG_UNKNOWN

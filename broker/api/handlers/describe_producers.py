@@ -1,6 +1,7 @@
 """DescribeProducers (API key 61), version 0: the producers and open transactions of local partitions (KIP-664).
 
-A follower also asks which of their sequences are certain (protocol/extensions/certain_sequences.py).
+With a tagged field, a follower can also ask the leader which producers' last sequence numbers are uncertain
+(protocol/extensions/certain_sequences.py).
 
 Counterpart: KafkaApis.handleDescribeProducersRequest, UnifiedLog.activeProducers.
 """

@@ -1,8 +1,10 @@
 """DescribeShareGroupOffsets (API key 90), versions 0-1: the start offsets and lag of share groups (KIP-1226).
 
-The lag counts the records after the start offset that are still to be delivered. It is -1 while the partition leader is
-unreachable; Kafka then hides the start offset too. An unreachable share coordinator is a partition error; Kafka then
-reports that there is no offset.
+The lag counts the records after the start offset that are still to be delivered.
+
+Two cases differ from Kafka. If the partition leader is unreachable, the lag is -1 but the start offset is still
+returned (Kafka hides both). If the share coordinator is unreachable, the partition gets an error (Kafka reports that
+there is no offset).
 """
 
 from __future__ import annotations
@@ -70,7 +72,7 @@ async def _group(requested: GroupRequest, context: RequestContext) -> Group:
 
 
 async def _all_topics(group_id: str, context: RequestContext) -> dict[str, list[int]]:
-    """Returns the partitions that the group has a state for, without topics that the sender may not see."""
+    """Returns the share group's initialized partitions by topic, without topics that the sender may not describe."""
     topics: dict[str, list[int]] = {}
     for key in await context.node.groups.share.initialized(group_id):
         name = context.node.groups.topics.name_of(key.topic_id)

@@ -44,7 +44,7 @@ def handle(request: DescribeUserScramCredentialsRequest, context: RequestContext
 
 
 def _first_of(name: str, credentials: Credentials) -> int:
-    """Returns a user's first mechanism, so that a user with several is listed once."""
+    """Returns the first SCRAM mechanism for which the user has a credential. It serves to list each user only once."""
     return next((mechanism for mechanism in _MECHANISMS if (mechanism, name) in credentials), 0)
 
 

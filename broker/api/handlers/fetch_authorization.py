@@ -19,8 +19,8 @@ _WAY_OF_READING: Final = attrgetter(
 
 
 def identify_reader(session: FetchSession, params: FetchParams, context: RequestContext) -> None:
-    """Records who reads in a fetch session, and wakes its idle partitions if the sender, the ACLs or the fetch
-    parameters have changed. As a result, only active partitions have to be authorized.
+    """Makes a fetch session's idle partitions active again if the sender, the ACLs or the fetch parameters have
+    changed. This is why each fetch needs to authorize only the active partitions.
     """
     authorizer = context.node.authorizer
     connection = context.connection

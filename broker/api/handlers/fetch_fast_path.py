@@ -1,9 +1,10 @@
 """The fast path for Fetch, from frame to response, using the C extension.
 
-It handles consumers without a session (`fetch_without_session.py`), and the next request in the session of a consumer
-or an in-sync follower, if they read logs led by this broker without waiting for the disk. `read_fetch` parses the
-request and `write_fetched` encodes the response. The fast path reports no errors: `fetch.py` takes over, with the whole
-request or, once the session has advanced, with the read.
+It handles two kinds of request: a consumer's fetch without a session (`fetch_without_session.py`), and an incremental
+fetch in the session of a consumer or an in-sync follower. This broker must lead the partitions, and the read must not
+have to wait for the disk. `read_fetch` parses the request and `write_fetched` encodes the response. The fast path
+reports no errors: it hands over to `fetch.py`, which handles the whole request, or only the read if the session has
+already been updated.
 """
 
 from __future__ import annotations
@@ -185,7 +186,7 @@ def _throttle_session(
     charges: Charges, session: FetchSession, found: dict[Replica, Fetched], params: FetchParams, context: RequestContext
 ) -> FetchResponse | None:
     """Charges the fetch to the consumer's quotas. Returns an empty response if the consumer is throttled, otherwise
-    None. The session then records nothing as sent.
+    None. A throttled fetch does not update the session's record of what the consumer has received.
     """
     throttle_ms = charge_fetch(charges, filter(partial(_is_news, session), found.values()), params, context)
     if not throttle_ms:

@@ -12,8 +12,8 @@ from protocol.errors import ErrorCode
 
 
 def limit_to_link(max_bytes: int, min_bytes: int, context: RequestContext) -> int:
-    """Returns `max_bytes`, lowered to the limit of the consumer's network link if it has one. That limit is at least
-    twice `min_bytes`, so that whole batches can still reach the consumer's minimum.
+    """Returns `max_bytes`, lowered to the limit of the consumer's network link if it has one. The link's limit is never
+    below twice `min_bytes`, so that a response of whole batches can still hold at least `min_bytes`.
     """
     connection = context.connection
     if connection.is_near or not context.node.config.barnabas_fetch_link_sizing_enable:

@@ -51,7 +51,7 @@ class _ReadResult(msgspec.Struct, gc=False):
     """The results for all partitions, in the order of the request."""
     active: list[Asked]
     found: dict[Replica, Fetched]
-    """The results for the `active` partitions, by replica and in the same order."""
+    """The read results of the partitions in `active`, keyed by replica, in the order of `active`."""
     size: int
 
 
@@ -108,8 +108,9 @@ def _find_idle_responses(params: FetchParams, context: RequestContext) -> IdleRe
 def _read(
     idle: IdleResponses | None, asked: list[Asked], params: FetchParams, context: RequestContext
 ) -> _ReadResult | None:
-    """Reads the partitions that are not idle, or returns None if the general path is needed. If there are too many to
-    read at once, the first of them can still become idle for the next request.
+    """Reads the partitions that are not idle, or returns None if the general path is needed. It also returns None if
+    more than `READ_AT_ONCE` partitions need reading. The first `READ_AT_ONCE` are still checked for being idle, so that
+    a later request may fit the fast path.
     """
     if idle is None:
         read = read_partitions(asked, params, context) if len(asked) <= READ_AT_ONCE else None
@@ -158,7 +159,10 @@ def _respond(idle: IdleResponses | None, result: _ReadResult, params: FetchParam
 
 
 def _available_bytes(params: FetchParams, replica: Replica, requested: Asked) -> int:
-    """Returns the bytes available now, or the minimum if the fetch must be read again."""
+    """Returns how many bytes a waiting fetch could now read from a partition.
+
+    Returns `min_bytes`, which ends the wait, if any record is enough or the size cannot be determined.
+    """
     _, _, offset, _, partition_max, _ = requested
     log = replica.log
     end_offset = log.last_stable_offset if params.is_read_committed else log.high_watermark

@@ -2,9 +2,10 @@
 
 This broker requests cumulative counters, which Prometheus expects; Apache Kafka requests deltas.
 
-librdkafka reports to its user when it gets a client instance id. Apache Kafka assigns one only with a metrics plug-in,
-which is rare, whereas nearly every node here accepts metrics. So librdkafka gets no id until a subscription matches it.
-It asks again after the interval, with or without an id.
+librdkafka shows its user a message when it is assigned a client instance id. That is rare with Apache Kafka, which
+assigns ids only if it has a metrics plug-in, but nearly every node here accepts metrics. To avoid the message,
+librdkafka gets no id until a subscription matches it. It repeats the request after each interval, with or without an
+id.
 
 Counterpart: ClientMetricsManager.processGetTelemetrySubscriptionRequest.
 """

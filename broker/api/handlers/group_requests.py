@@ -51,8 +51,11 @@ async def require_share_state_topic(context: RequestContext) -> None:
 
 
 def with_offsets_topic(context: RequestContext, act: Callable[[], T]) -> T | Coroutine[Any, Any, T]:
-    """Calls `act` once this broker serves `__consumer_offsets`. The very first member may come from a broker that
-    learned of the topic a moment earlier."""
+    """Calls `act` once this broker knows the topic `__consumer_offsets`, or after a short timeout.
+
+    Just after the topic is created, another broker may direct a client here before this broker's metadata has the
+    topic.
+    """
     if context.node.auto_topics.serves(GROUP_METADATA_TOPIC):
         return act()
 

@@ -38,9 +38,10 @@ def handle(request: IncrementalAlterConfigsRequest, context: RequestContext) -> 
 
 
 def _resolve_lists_from_file(resource: Resource, context: RequestContext) -> None:
-    """Turns APPEND and SUBTRACT into SET for the lists that come from this broker's file, which the controller lacks.
+    """Rewrites APPEND and SUBTRACT as SET where the list's current value comes from this broker's properties file.
 
-    The controller changes all other lists itself, so that concurrent changes do not overwrite each other.
+    The controller cannot see that file. It applies APPEND and SUBTRACT to all other lists itself, so that concurrent
+    changes do not overwrite each other.
     """
     layers = context.node.dynamic_config.layers
     for each in resource.configs:

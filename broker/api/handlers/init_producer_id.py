@@ -64,8 +64,9 @@ async def _begin_first(
 ) -> ResultOrFuture[InitProducerIdResponse]:
     """Initializes a transactional producer, after waiting for `__transaction_state` and for a block of producer ids.
 
-    Another broker may have seen the topic first. Most transactional ids already have a producer id; the coordinator
-    reports when a new one is needed.
+    The topic may be so new that only another broker knows it yet. A timeout while waiting for producer ids is ignored,
+    because most transactional ids already have one. The coordinator returns an error if it needs a new id and none is
+    available.
     """
     await context.node.auto_topics.until_served([TRANSACTION_STATE_TOPIC], is_known_elsewhere=True)
     try:

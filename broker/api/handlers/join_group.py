@@ -1,6 +1,6 @@
 """JoinGroup (API key 11), versions 0-9: enter a classic group, or its next generation (KIP-62, 345, 394, 559, 814).
 
-The very first member may come from a broker that learned of `__consumer_offsets` a moment earlier.
+Just after `__consumer_offsets` is created, the request waits briefly until this broker's metadata has that topic.
 """
 
 from __future__ import annotations

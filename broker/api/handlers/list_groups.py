@@ -1,7 +1,8 @@
 """ListGroups (API key 16), versions 0-5: the groups that this broker coordinates (KIP-518, KIP-848).
 
-Without Describe on the cluster, a client sees only the groups that it may describe. Tagged fields ask for their
-lag in time or their backlogs, which needs the ACLs of OffsetFetch. Another one comes from brokers.
+Without Describe on the cluster, a client sees only the groups that it may describe. With private tagged fields, a
+client can also request the groups' time lag or backlogs, which needs the same ACLs as OffsetFetch. Brokers use another
+tagged field to pass data to each other's lag monitoring (`broker/lag/`).
 """
 
 from __future__ import annotations

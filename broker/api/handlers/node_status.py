@@ -47,8 +47,11 @@ def has_access(access: Access, context: AnyContext) -> bool:
 
 
 def describe_statuses(keys: Sequence[str] | None, context: AnyContext) -> list[Config]:
-    """Returns the statuses that a request with these keys selects. The caller has checked DescribeConfigs on the
-    cluster, or the lesser permission of the only key. Raises ApiError."""
+    """Returns the DescribeConfigs entries of the node statuses that `keys` select. Raises ApiError.
+
+    The caller must have authorized the request: by DescribeConfigs on the cluster or, if a status is the only key, by
+    the weaker permission that this status needs.
+    """
     describe = partial(describe_status, context=context, reads_all_kinds=ALL_KINDS_KEY in (keys or ()))
     entries: dict[str, Config] = {}
     for status in STATUSES:
@@ -90,8 +93,8 @@ def describe_status(status: Status[Any], context: AnyContext, *, reads_all_kinds
 
 
 def _require_access(status: Status[Any], context: AnyContext) -> None:
-    """Raises ApiError if the status needs Alter on the cluster and the sender lacks it. The DescribeConfigs handler
-    checks the lesser permissions, for the whole resource.
+    """Raises ApiError if the status needs Alter on the cluster and the sender lacks it. The DescribeConfigs handler has
+    already checked the weaker permissions (Describe or DescribeConfigs).
     """
     if status.access is Access.ALTER:
         context.require(Operation.ALTER, ResourceType.CLUSTER)

@@ -145,10 +145,10 @@ class PartitionAppend:
     # Errors.
 
     def fail(self, error: Exception) -> None:
-        """Fills in the result for an exception from an append.
+        """Sets the partition's error code after an append has raised an exception.
 
-        Errors other than ApiError have been logged. They mean that the disk is full, or that it has failed or the log's
-        state is uncertain; in the last two cases the log is already offline.
+        An exception other than ApiError has already been logged. It means that the disk is full, the disk has failed,
+        or the log's state is uncertain. In the last two cases the log is already offline.
         """
         if isinstance(error, ApiError):
             self.refuse(error)

@@ -26,8 +26,9 @@ def handle(request: Any, context: RequestContext) -> HandlerResult:
     response = Deferred[Message]()
 
     def take(key: SharePartitionKey, result: StateResult) -> None:
-        """Stores the result of one call, and responds after the last. Calls for the same key share one result, in which
-        an error is never overwritten.
+        """Stores one partition's result, and sends the response once all results are in.
+
+        If the request names a partition twice, the response has one result for it, and an error takes precedence.
         """
         nonlocal open_count
         open_count -= 1

@@ -1,7 +1,7 @@
 """StreamsGroupTopologyDescriptionUpdate (API key 93), version 0: a member sends the processors of its topology.
 
-Kafka hands them to a plug-in, and has none by default. Java plug-ins are not loaded here, so no heartbeat asks a member
-for a description, and this request gets Kafka's response for that case.
+Kafka passes this description to a plug-in, if one is configured. This broker loads no Java plug-ins, so it never asks a
+member for a description, and responds as Kafka does without a plug-in.
 """
 
 from __future__ import annotations
