@@ -3,14 +3,14 @@
 A backup is a chain of points. Each point is a state that can be restored, and is made from a cut: the high watermarks
 of all partitions at one instant. Read `coordinator.py` first.
 
-    service.py        the part of a broker: starts the others, answers other brokers, and has the status (status.py)
+    service.py        on every broker: starts the other parts, answers calls, and keeps the status (status.py)
     coordinator.py    on the active broker with the lowest id: makes a backup point every interval
     participant.py    on every broker: takes its part of a consistent cut, and uploads for it (uploader.py)
     position_table.py on every broker: finds the logs that have changed; cut_positions.py collects them
     planning.py       decides which offsets to upload; batches.py leaves out damaged ones
     maintenance.py    adds ranges to upload again (rewriting.py): damaged ones, small and scattered ones
                       (consolidation.py), and those that share an object with deleted records (erasure.py)
-    choices.py        tells whether the backup has the chosen side of replicas that differed
+    choices.py        tells whether the backup has the records of the replica chosen after a divergence
     checker.py        compares the store with the latest point (check_jobs.py), and starts repairs
     writer.py         appends points, once ownership.py has found that the backup is this cluster's
     expiry.py         deletes old points, also in a full store

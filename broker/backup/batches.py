@@ -1,4 +1,4 @@
-"""Checks the batches of a range, before its upload and when it is read back. Pure."""
+"""Validates the record batches of an offset range, before they are uploaded and when they are read back. Pure."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Compares the stores with what a restore of one point reads. These jobs run in the node's I/O process.
+"""Jobs that check whether the backup store and the tiered store hold everything needed to restore a backup point.
+
+The jobs run in the node's I/O process.
 
 A check takes up to 123 reads for points and metadata, and about 64 to read data back. It also takes one listing for
 every 1,000 points and every 1,000 data objects. With tiered topics it reads the backup of `__remote_log_metadata`,
@@ -56,9 +58,9 @@ class Findings:
     lost_keys: set[str] = field(default_factory=set)
     damaged_ranges: set[Range] = field(default_factory=set)
     oldest: PointHeader | None = None
-    """The first point that can still be restored, if older points have disappeared from the store."""
+    """The oldest backup point that can still be restored. Set only if older points have disappeared from the store."""
     unread_objects: set[str] = field(default_factory=set)
-    """The objects that the current pass has yet to read back."""
+    """The keys of the backup objects that checks have not read back yet. It is refilled once all have been read."""
     data_usage: ReadUsage = field(default_factory=ReadUsage)
     index_usage: ReadUsage = field(default_factory=ReadUsage)
     damaged_objects: tuple[str, ...] = ()
@@ -187,8 +189,8 @@ def check_remote_segments(
 ) -> tuple[str, tuple[Uuid, ...], ReadUsage]:
     """Checks that tiered storage has the remote segments that a restore needs. `store` is the tiered store.
 
-    Returns the first problem, the ids of the damaged segments (those that have been replaced come last), and how many
-    bytes of indexes were read.
+    Returns a description of the first problem, the ids of the damaged segments, and the number of index bytes read.
+    Damaged segments that already have a replacement are listed last.
     """
     backups, events = pickle.loads(tiered_logs)
     state = RemoteLogState()

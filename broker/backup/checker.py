@@ -1,10 +1,12 @@
-"""Regularly checks that the latest point can be restored, and starts the repair of what it finds.
+"""Periodically checks that the latest backup point can be restored, and starts repairing any damage.
 
-A check runs beside the points and delays none (check_jobs.py). Nothing is repaired in place: a new full point names new
-copies. Damage counts as repaired only once a further check has read the same objects again, or needs them no longer.
+A check (check_jobs.py) runs concurrently with the writing of points, and does not delay them. Nothing is repaired in
+place: damaged data is uploaded again, and a new full point refers to the new copies. Damage counts as repaired only
+once a later check has read the affected objects successfully, or they are no longer needed.
 
-Checks run at the start, at least every hour and four times per window, and when the tiered store changes. One that the
-store refuses, that fails three times in a row, or that takes over ten minutes makes the state `failing`.
+Checks run at startup, at least every hour, at least four times per retention window, and when the tiered store changes.
+The backup's state becomes `failing` if the store refuses a check, if three checks in a row fail, or if a check takes
+over ten minutes.
 """
 
 from __future__ import annotations

@@ -1,13 +1,13 @@
-"""Tells whether the backup holds the records of the replica that was chosen after a partition's replicas were found to
-differ. Pure.
+"""Determines whether the backup holds the records of the chosen replica, after a partition's replicas had diverged.
 
-Two sides can have the same leader epochs, so the comparison in planning.py does not tell them apart. Instead, brokers
-store the epoch of the chosen leader, and report it with each cut. A partition whose backup has a lower `chosen_epoch`
-is uploaded again, by that leader or a later one. If a rejected replica leads once more before it is replaced, the
-choice is repeated in a later epoch.
+Diverged replicas can have the same leader epochs, so the epoch comparison in planning.py cannot tell them apart.
+Instead, brokers store the leader epoch in which the chosen replica became leader, and report it with their log
+positions. If the partition's backup has a lower `chosen_epoch`, that leader or a later one uploads the partition again.
+If a rejected replica becomes leader again before its log is replaced, the choice is repeated in a later epoch.
 
-Each broker also compares its own choices with the coordinator's status. So it does not report "ok" before the
-coordinator has heard of them, or while that runs a release which ignores them.
+Each broker also compares the choices that it knows with the backup coordinator's status. So it does not report "ok"
+before the coordinator has learned of them, or while the coordinator runs a release that ignores them. This module does
+no I/O.
 """
 
 from __future__ import annotations
@@ -19,13 +19,19 @@ from storage.backup.state import BackupState
 
 
 def list_backed_up(choices: Choices, latest: BackupState | None) -> Choices:
-    """Returns, for each partition in `choices`, the choice of replica that the latest backup point reflects."""
+    """Returns the `chosen_epoch` that the latest backup point has for each partition in `choices`.
+
+    A choice records which replica was kept after a partition's replicas had diverged.
+    """
     known = {} if latest is None else latest.partitions
     return tuple(Choice(*each.key, known[each.key].chosen_epoch) for each in choices if each.key in known)
 
 
 def describe_pending(choices: Choices, backed_up: Choices, topics: TopicsImage) -> str:
-    """Describes the partitions whose chosen replica is not backed up yet. Returns an empty string if there are none."""
+    """Describes the partitions whose replicas had diverged, and whose chosen replica is not backed up yet.
+
+    Returns an empty string if there are none.
+    """
     epochs = {each.key: each.leader_epoch for each in backed_up}
     names = [
         f"{topics.by_id[each.topic_id].name}-{each.partition}"

@@ -1,11 +1,12 @@
-"""Chooses ranges that the leaders upload again, so that a backup consists of few, large and mostly live pieces. Pure.
+"""Chooses offset ranges to upload again, so that the backup consists of few large objects with little unused data.
 
-A point adds a small range to each active partition, in an object that it shares with the others. Without consolidation
-a restore would need a request for each, and one long-lived range would keep a whole object from expiring.
+Each backup point adds a small range for every active partition, and stores these ranges together in one object. Without
+consolidation a restore would need a request for each range, and one long-lived range would keep a whole object from
+expiring.
 
-Neighbouring small ranges are joined. A range that was joined before takes part again only once the newer ones are half
-its size, so a byte is uploaded a logarithmic number of times. Ranges are also moved out of objects that are tiny or
-mostly dead.
+Neighbouring small ranges are joined. A joined range is joined again only once the newer ranges add up to half its size,
+so a byte is uploaded a logarithmic number of times. Ranges are also moved out of objects that are tiny or mostly
+unused. This module does no I/O.
 
 A point then has about one range for every 6 MB, and up to 120 per partition. In a simulation of 1,000 partitions, with
 sizes in place of records, a day at 20 MB/s retained 1,728 GB in 385,000 ranges, and uploaded 3,530 GB.

@@ -1,18 +1,18 @@
 """Makes a backup point every interval in which something has changed. It runs on the active broker with the lowest id.
 
-1. Poll: if no broker reports a change, and the metadata has none, no point is made. The store is only asked now and
-   then whether a restore has taken the backup over, or the store is another one.
+1. Poll: if neither a log nor the metadata has changed, no point is made. The coordinator then only checks
+   occasionally whether a restored cluster has taken over the backup, or the store has been replaced.
 2. Cut: all brokers pause their high watermarks, and then all resume (participant.py).
 3. The metadata is brought up to date. A position counts only if its leader epoch is still the partition's.
 4. Each broker uploads the new records up to its positions.
 5. The point is written.
 
-A partition without a valid position is stale. That is normal during an election, so the attempt is repeated. If it
-lasts, points are written anyway and marked as incomplete.
+A partition without a valid position is stale. That is normal during an election, so the attempt is repeated. If the
+partition stays stale, points are written anyway and marked as incomplete.
 
-Steps 3 to 5 leave out the partitions that are known to be as in the latest point. That is known only if the attempt
-before has succeeded with all partitions, the topics are the same, and the backup was not read again since. Any other
-attempt, and each full point, goes through all partitions.
+Steps 3 to 5 skip the partitions that are unchanged since the latest point. This shortcut applies only if the previous
+attempt succeeded for all partitions, the topics are the same, and the backup has not been reloaded from the store
+since. Any other attempt, and each full point, processes all partitions.
 
 Two brokers may both act as coordinator for a moment. That is safe, because only one of them can create a point.
 """
@@ -58,7 +58,10 @@ class Cut(NamedTuple):
 
 
 class _Basis(NamedTuple):
-    """The draft that followed this coordinator's last point, and the topics in that point."""
+    """The draft begun after this coordinator's last backup point, and the topics in that point.
+
+    While both are still current, the next point needs to process only the partitions that have changed.
+    """
 
     draft: Draft
     topics: TopicsImage
@@ -93,13 +96,18 @@ class Coordinator:
         """
         self._choices: Choices = ()
         self.backed_up_choices: Choices | None = None
-        """The choices between differing replicas that the latest point reflects; None until the brokers are polled."""
+        """For each partition whose replicas had diverged, the choice of replica that the latest backup point reflects.
+
+        It is None until the brokers have been polled.
+        """
         self.rejected = ""
-        """Describes the partitions whose chosen records the latest point may lack."""
+        """A description of the partitions whose replicas had diverged, and whose chosen replica may not be backed up
+        yet.
+        """
         self.has_succeeded = False
         self._last_cut_s: float | None = None
         self._new_bytes = 0
-        """The bytes per interval that producers added before the last cut."""
+        """The estimated number of bytes that producers write per backup interval."""
         self._positions = CutPositions()
         self._basis: _Basis | None = None
 
@@ -160,7 +168,7 @@ class Coordinator:
             self.current = self._started.earlier(min(time_ms, self._started.wall_ms))
 
     async def _has_configuration(self, image: MetadataImage) -> bool:
-        """Whether the latest point has the metadata and the brokers' settings."""
+        """Whether the latest backup point already contains the current metadata and broker settings."""
         return self._writer.has_settings(image, self._settings) and await self._writer.has_metadata(image)
 
     def _has_work(self, now: Instant) -> bool:
@@ -328,8 +336,10 @@ class Coordinator:
         return await compute_in_slices(maintenance.plan(draft, self._positions.valid, self._new_bytes), self._clock)
 
     def _is_erasure_due(self, now: Instant) -> bool:
-        """Whether to start erasing deleted records from the store. Never before the first cut, which shows the logs
-        that compaction has changed.
+        """Whether to start erasing deleted records from the backup store.
+
+        This is False until the brokers have reported their log positions once, because those show which logs compaction
+        has changed.
         """
         is_due = self._writer.erasure.is_due(now.wall_ms, self._context.config.barnabas_backup_window_ms)
         return is_due and self._last_cut_s is not None and not self._maintenance.is_erasing
@@ -346,8 +356,8 @@ class Coordinator:
     async def _differs(
         self, partitions: Mapping[PartitionKey, PartitionBackup], only: list[PartitionKey] | None, image: MetadataImage
     ) -> bool:
-        """Whether anything has changed that justifies a new point. New leader epochs alone do not, so that a copy of an
-        idle cluster does not take the backup over just by starting.
+        """Whether anything has changed that justifies a new point. New leader epochs alone do not count. Otherwise a
+        copy of an idle cluster would take over the backup just by starting.
         """
         latest = self._writer.latest
         if latest is None or self._writer.draft.needs_full or self._writer.is_proof_deleted:

@@ -1,4 +1,4 @@
-"""The next backup point while it is being made. It keeps the uploads of attempts that did not lead to a point."""
+"""The next backup point, while it is being built. Uploads from failed attempts are kept for the next attempt."""
 
 from __future__ import annotations
 
@@ -29,23 +29,29 @@ class Draft:
         self.oldest: PointHeader | None = None
         """If set, the oldest point to keep: writing this draft expires all earlier points."""
         self.lost_keys: set[str] = set()
-        """The keys of lost objects that the new point must not refer to, such as the metadata object or the first point
-        of the generation.
-        """
+        """The keys of objects that are lost from the store, so that the new backup point must not refer to them."""
         self._damaged_logs: dict[PartitionKey, int] = {} if previous is None else previous._damaged_logs
         """The leader epoch of each compacted log that is damaged on disk, and so must not replace its backup."""
         self._changed: set[PartitionKey] = set()
-        """The partitions for which a plan has had any effect. All others are as in the latest point."""
+        """The partitions that planning has changed in this draft. All others are the same as in the latest backup
+        point.
+        """
         self._changed_before: set[PartitionKey] = set() if previous is None else previous._changed
 
     def list_unsettled(self) -> set[PartitionKey]:
-        """Returns the partitions that must be planned again even if their position has not changed. `planning.plan` is
-        pure: once it has had no effect on a partition, it has none until its arguments change.
+        """Returns the partitions whose upload must be planned again even if their log position has not changed.
+
+        These are the partitions that this draft or the previous one has changed. For any other partition,
+        `planning.plan` would get the same arguments as before, and again find nothing to do.
         """
         return self._changed | self._changed_before
 
     def apply_choices(self, choices: Choices, positions: Mapping[PartitionKey, Position]) -> None:
-        """Marks for a full upload the partitions whose backup may hold a rejected replica's records (choices.py)."""
+        """Marks a partition for a full upload if its replicas had diverged, and its backup may be of a rejected
+        replica.
+
+        See choices.py.
+        """
         for choice in choices:
             key = choice.key
             old = self.partitions.get(key) or PartitionBackup(topic_id=choice.topic_id, partition=choice.partition)
@@ -96,7 +102,7 @@ class Draft:
 
 
 def is_final(backup: PartitionBackup | None, registration: PartitionRegistration) -> bool:
-    """Whether the partition's last leader has put all its records into the backup."""
+    """Whether a partition's backup is complete, because its last leader uploaded the whole log at shutdown."""
     if backup is None or not backup.is_final:
         return False
     # Losing its leader costs a partition one epoch.

@@ -1,11 +1,13 @@
-"""Finds the objects that still hold deleted records, so that their other ranges are moved and they can expire. Pure.
+"""Finds the backup objects that still hold deleted records, so that their live data can be moved and they can expire.
 
-A record is deleted by retention, a trim, compaction, or with its topic. It may then be in a range that the backup still
-needs, or in bytes that no range names. Such bytes are also left by consolidation, and no point says whose they were.
-But a record only ever moves to a newer object. So it is enough to know the newest object that a deleted record was in.
+Records are deleted by retention, DeleteRecords, compaction, or topic deletion. A deleted record may remain inside a
+range that the backup still needs, or in an unreferenced part of an object. Consolidation also leaves unreferenced
+parts, and the backup does not record what they contained. But records only ever move to newer objects, so it is enough
+to track the newest object that may have held a deleted record.
 
-Deleted records leave the store within twice the window, plus the time of the rewrite: objects are rewritten at most
-once per window, and expire a window later. A trim inside a batch leaves that batch, as it does on the broker's disk.
+Deleted records leave the store within twice the retention window, plus the time of the rewrite: objects are rewritten
+at most once per window, and expire a window later. If the log start offset lies inside a batch, that whole batch stays,
+as it does on the broker's disk. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -28,9 +30,9 @@ class Erasure:
 
     def __init__(self) -> None:
         self.deleted_through = 0
-        """The number of the newest object that may hold a record which was deleted since the last pass began."""
+        """The number of the newest backup object that may hold records deleted since the last erasure pass began."""
         self.in_progress = 0
-        """The number of the newest object that may hold deleted records which the running pass erases."""
+        """The value of `deleted_through` when the running erasure pass began; 0 if no pass is running."""
         self.erased_ms = 0
         """The start time of the last completed erasure pass."""
         self.cleaned: dict[PartitionKey, int] = {}
@@ -47,11 +49,11 @@ class Erasure:
         number: int,
         only: Collection[PartitionKey] | None = None,
     ) -> Generator[None, None, None]:
-        """Records which objects hold records that were deleted between the latest point (`before`) and the cut for
-        point `number` (`after`).
+        """Updates `deleted_through`, the newest backup object that may hold deleted records.
 
-        Partitions that are not in `only` must be unchanged since the latest point, and have the same position as in the
-        previous call.
+        `before` is the latest backup point, and `after` is the state for the new point `number`. If `only` is given,
+        all other partitions must be unchanged since the latest point, and have the same position as in the previous
+        call.
         """
         cleaned = {}
         for key in before if only is None else only:
@@ -73,8 +75,9 @@ class Erasure:
         self.deleted_through = max(self.deleted_through, number)
 
     def find_objects(self, partitions: Partitions, object_sizes: Mapping[str, int]) -> Generator[None, None, set[str]]:
-        """Returns the keys of the objects, still in use, that may hold deleted records which the running pass
-        erases.
+        """Returns the keys of the backup objects that the running erasure pass must rewrite.
+
+        These objects are still in use, but may also hold deleted records.
         """
         found: set[str] = set()
         live: Counter[str] = Counter()

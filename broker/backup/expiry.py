@@ -1,10 +1,10 @@
-"""Deletes the points that have left the window, and the objects that only they need.
+"""Deletes the backup points that are older than the retention window, and the objects that only they need.
 
-The next point gives them up, which proves that the backup is still this cluster's, and only then are they deleted. A
-full store takes no new records, so there a repetition of the latest point does that (`expire_in_full_store`).
-
-If not even that fits, a listing confirms that the newest point is this cluster's, and the deletion comes first. `backup
-verify` then reports the expired objects as missing until a point has recorded their expiry.
+Normally the expiry is first recorded in the next point, and the objects are deleted afterwards. Writing that point
+proves that this cluster still owns the backup. A full store has no room for new records, so a copy of the latest point
+records the expiry instead (`expire_in_full_store`). If even that copy does not fit, the objects are deleted first,
+after a listing has confirmed that this cluster wrote the newest point. `backup verify` then reports them as missing
+until a point has recorded their expiry.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ class Expiry:
         self._clock = context.environment.clock
         self._started_s = self._clock.monotonic()
         self.found_ms = math.inf
-        """The time of the latest point when this coordinator began."""
+        """The timestamp of the latest backup point that existed when this broker became the backup coordinator."""
         self.due_s = self._started_s + context.expiry_period_s
         self.extra_due_s = math.inf
         self._room_due_s = 0.0

@@ -1,14 +1,16 @@
-"""The point that a broker writes after it has stopped serving, so that a clean stop loses nothing.
+"""Writes a final backup point after the broker has stopped serving, so that a clean shutdown loses no records.
 
-A cluster that stops as a whole loses its quorum and its coordinator on the way, so each broker acts alone. It uploads
-to their end the logs that no other broker has taken over, and marks them as final. Of its other logs it adds the
-committed records, because their new leader may stop before it learns of its election.
+When a whole cluster stops, it loses its quorum and its backup coordinator along the way, so each broker acts alone. If
+no other broker has taken over a partition, the broker uploads its log to the end and marks the partition as final. For
+its other partitions it uploads the committed records, because their new leader may stop before it learns of its
+election.
 
-Such a point is no cut: all partitions that are not final are stale. Once all are final, nothing is missing, and the
-point is a clean stop. A single node gets there with its one point.
+A final point is not a consistent snapshot across brokers, so all partitions that are not final are marked as stale.
+Once all partitions are final, nothing is missing, and the point is marked as a clean stop. A single node needs only one
+point for that.
 
-No coordinator will check that point, and the disks may be given up because of it. So the broker that writes it checks
-it, and repairs it as far as its own logs allow.
+No coordinator will check that last point, and the operator may discard the disks in reliance on it. So the broker that
+writes the point also checks it, and repairs it as far as its own logs allow.
 """
 
 from __future__ import annotations

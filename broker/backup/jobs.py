@@ -1,4 +1,4 @@
-"""The backup's work on the store. It runs in the node's I/O process, and so imports nothing of the node."""
+"""The backup's jobs on the object store. They run in the node's I/O process, so this module imports no node code."""
 
 from __future__ import annotations
 
@@ -52,13 +52,13 @@ DELETIONS_PER_CHECK: Final = 100
 class RangeSource(msgspec.Struct, frozen=True, gc=False):
     """An offset range to upload, and where its bytes are in the segment files.
 
-    The event loop pickles thousands of these at once, which would take longer for a named tuple.
+    This is not a named tuple, because the event loop pickles thousands at once, and named tuples pickle more slowly.
     """
 
     start_offset: int
     end_offset: int
     parts: tuple[tuple[int, int, int], ...]
-    """The index of the file, the position and the size of each part."""
+    """The byte ranges to read from the segment files, each as (file index, position, size)."""
 
 
 class UploadedRange(msgspec.Struct, frozen=True, gc=False):
@@ -173,8 +173,8 @@ def is_latest(store: ObjectStore, backup_id: Uuid, number: int) -> bool:
 
 
 def read_latest(store: ObjectStore, known: PointHeader | None) -> PointHeader | None:
-    """Returns the header of the store's latest point, or None if there is none. If that point is damaged but is the
-    `known` one, returns `known`.
+    """Returns the header of the store's latest point, or None if there is none. If the latest point cannot be read,
+    returns `known` if that has the same number, and otherwise raises BackupFormatError.
     """
     chain = Chain(store)
     number = max((known and chain.numbers(known.number - 1)) or chain.numbers(), default=0)
@@ -200,8 +200,8 @@ def read_time(store: ObjectStore, number: int, latest: PointHeader) -> int:
 def read_state(store: ObjectStore, header: PointHeader) -> tuple[bytes, str]:
     """Reads the backup's state at a point. Returns the state and a description of any damage.
 
-    The state is encoded as a full point, which is much faster than pickling it. After damage, it is the state of an
-    earlier point, and serves only as a basis for the next point.
+    The state is encoded as a full point, which is much faster than pickling it. If the point is damaged, the state
+    comes from an earlier point, and may be used only to build the next point.
     """
     try:
         return encode_point(full_point(Chain(store).state(header.number))), ""
@@ -210,7 +210,10 @@ def read_state(store: ObjectStore, header: PointHeader) -> tuple[bytes, str]:
 
 
 def _state_before_damage(chain: Chain, latest: PointHeader) -> BackupState:
-    """Returns the ranges of an earlier full point, so that not everything has to be uploaded again."""
+    """Returns a fallback state for a damaged backup point, so that not everything has to be uploaded again.
+
+    The state has the ranges of an earlier full point, or none if no full point is readable.
+    """
     numbers = range(latest.base, max(latest.oldest, latest.generation_start) - 1, -1)
     if (point := _first_full_point(chain, numbers)) is None:
         return BackupState(latest, {}, {})
@@ -228,7 +231,7 @@ def _first_full_point(chain: Chain, numbers: Sequence[int]) -> Point | None:
 
 
 def oldest_after_loss(store: ObjectStore, latest: PointHeader) -> PointHeader | None:
-    """Returns the first point that can still be restored if the oldest points have disappeared; otherwise None."""
+    """Returns the oldest backup point that can still be restored, if older points have disappeared; otherwise None."""
     present = sorted(each for each in Chain(store).numbers() if latest.oldest <= each <= latest.base)
     point = None if latest.oldest in present else _first_full_point(Chain(store), present)
     return None if point is None else point.header

@@ -1,4 +1,4 @@
-"""A log as it was at a cut, and the pieces of its files that hold a span of offsets."""
+"""Snapshots of logs for a backup point, and the byte ranges of their segment files that hold given offsets."""
 
 from __future__ import annotations
 
@@ -31,11 +31,12 @@ class Piece(NamedTuple):
 
 
 class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
-    """A log's offsets and segments at a cut. The segments are kept because later compaction may remove records in
-    favour of records after the cut.
+    """A log's offsets and list of segments at a cut, the instant that a backup point captures.
 
-    A cut takes them in a single loop iteration, so `of` only copies references. A snapshot serves later cuts too while
-    all its fields are still those of the log (position_table.py), so `position` must depend on nothing else.
+    The list of segments is kept, because later compaction may remove records in favour of records written after the
+    cut. All snapshots of a cut are taken in a single loop iteration, so `of` only copies references. A snapshot is
+    reused for later cuts while all its fields still match the log (position_table.py), so `position` must depend only
+    on these fields.
     """
 
     replica: Replica
@@ -49,7 +50,10 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
     config: LogConfig
     first_dirty_offset: int | None
     log_end_offset: int
-    """The log end offset at the cut. The last segment's size changes only if this or `truncations` does."""
+    """The log end offset when the snapshot was taken.
+
+    While this and `truncations` are unchanged, the size of the last segment is unchanged too.
+    """
 
     @classmethod
     def of(cls, replica: Replica, leader_epoch: int, end_offset: int) -> LogSnapshot:
@@ -105,8 +109,9 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
         return -1 if epoch is None else epoch
 
     def divergence(self, last_offset: int, last_epoch: int) -> int:
-        """Compares the log with a backup that ends at `last_offset` in `last_epoch`. Returns -1 if the log continues
-        it, and otherwise an offset from which on they differ.
+        """Returns an offset from which the log differs from its backup, or -1 if the log continues the backup.
+
+        `last_offset` and `last_epoch` are the offset and leader epoch of the backup's last record.
         """
         end_offset = self.end_offset
         if last_offset < end_offset and self.epoch_at(last_offset) == last_epoch:
@@ -114,8 +119,9 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
         return max(min(self.log.end_offset_for_epoch(last_epoch).offset, last_offset, end_offset), 0)
 
     def lost_ranges(self, start_offset: int, end_offset: int) -> list[Gap]:
-        """Returns the offset ranges that the log has lost without leaving damaged bytes. They would otherwise be
-        mistaken for the result of compaction.
+        """Returns the offset ranges whose records are lost, although the segment files have no damaged bytes there.
+
+        The backup must record these as gaps, or it would mistake them for the result of compaction.
         """
         return [
             Gap(max(hole.start_offset, start_offset), min(hole.end_offset, end_offset))
@@ -164,7 +170,10 @@ def _end_of(segment: Segment, offset: int) -> int:
 
 
 def _split_of(segment: Segment, position: int, end: int) -> BatchLocation | None:
-    """Returns the batch at which to split a segment's bytes that exceed `RANGE_BYTES_MAX`; None for no split."""
+    """Returns the batch at which to split a part of a segment that is larger than `RANGE_BYTES_MAX`.
+
+    The part lies between the file positions `position` and `end`. Returns None if it need not or cannot be split.
+    """
     at = position + RANGE_BYTES_MAX
     while at < end and (offset := segment.offset_index.upper_bound_offset(at)) is not None:
         at = max(at, segment.offset_index.lookup(offset))

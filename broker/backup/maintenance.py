@@ -1,4 +1,4 @@
-"""Decides which ranges each point uploads again: for repair, consolidation and erasure, in this order."""
+"""Decides which already backed-up ranges to upload again: for repair, consolidation and erasure, in this order."""
 
 from __future__ import annotations
 
@@ -80,7 +80,7 @@ class Maintenance:
         return chosen
 
     def advance(self, draft: Draft, *, has_stale: bool) -> Generator[None, None, bool]:
-        """Notes that the planned uploads are done. Returns whether that has ended an erasure."""
+        """Records that the planned uploads are done. Returns whether that completes an erasure of deleted records."""
         if self._repair is not None and self._repair.advance():
             self._repair = None
         if self._consolidation is not None and self._consolidation.advance():

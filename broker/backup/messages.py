@@ -17,7 +17,7 @@ from storage.remote.errors import StoreFullError
 
 
 class Position(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A partition at the cut, as its leader reports it."""
+    """A partition's log offsets at the instant that a backup point captures, as its leader reports them."""
 
     key: PartitionKey
     leader_epoch: int
@@ -45,7 +45,7 @@ class Span(msgspec.Struct, frozen=True, array_like=True, gc=False):
     start_offset: int
     end_offset: int
     is_divisible: bool = False
-    """Whether a partial upload, from the start of the span, is worth keeping."""
+    """Whether a partial upload of the span is worth keeping, provided that it begins at the span's start offset."""
     needs_all_records: bool = False
     """Whether the upload must be discarded if compaction has removed a record from the span."""
     is_optional: bool = False
@@ -53,7 +53,7 @@ class Span(msgspec.Struct, frozen=True, array_like=True, gc=False):
     size: int = -1
     """The size in bytes that the span must have, or the upload is discarded; -1 for any size."""
     is_repair: bool = False
-    """Whether the backup's copy is damaged, so that even one with gaps is better."""
+    """Whether the span replaces a damaged copy in the backup. The upload is then kept even if it has gaps."""
 
 
 class Task(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -122,7 +122,7 @@ class Poll(msgspec.Struct, frozen=True, tag=True):
 
 
 class Pause(msgspec.Struct, frozen=True, tag=True):
-    """Makes the broker record its positions, and keep its high watermarks there for at most `limit_ms`."""
+    """Asks the broker to record its log positions, and to hold its high watermarks still for at most `limit_ms`."""
 
     cut: Uuid
     limit_ms: int
@@ -137,8 +137,10 @@ class Resume(msgspec.Struct, frozen=True, tag=True):
 
 
 class Upload(msgspec.Struct, frozen=True, tag=True):
-    """Asks the broker to upload its records up to a cut. The reply waits only briefly, so the caller repeats the call
-    without tasks until it gets the result.
+    """Asks the broker to upload its records for a backup point.
+
+    The broker replies after a short wait even if the upload is still running. The caller then polls for the result by
+    repeating the call without tasks.
     """
 
     cut: Uuid
@@ -166,6 +168,7 @@ class Reply(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether `positions` and `removed` are the changes since `Resume.known_digest`. Earlier releases send all."""
     removed: list[PartitionKey] = []
     choices: Choices = ()
-    """The choices between differing replicas that the broker knows (choices.py). Set in replies to `Poll` and
-    `Resume`.
+    """The broker's record of which replica was chosen for each partition whose replicas had diverged (choices.py).
+
+    It is set in replies to `Poll` and `Resume`.
     """

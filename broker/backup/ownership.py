@@ -1,16 +1,19 @@
-"""Decides whether this cluster may continue a backup.
+"""Decides whether this cluster owns a backup, and so may continue it.
 
-The cluster id and the generation tell other clusters apart, and a cluster from the one that was restored from it. A
-copy of the data directories has both, so the latest point also names the last metadata record that its writer had. Each
-point follows a new record, and a copy that is older than the point has another record at that offset, or none.
+The cluster id identifies unrelated clusters. The generation (the id of the restore that the data comes from)
+distinguishes a cluster from one that was restored from its backup. A copy of the data directories has the same cluster
+id and generation, so each backup point also names the last metadata record that its writer had. A new record is
+committed before each point. A copy made before the point therefore has a different record at that offset, or none.
 
-Retention, a repair or a new disk may have taken that record from a broker's log. So the point's writer also stores
-it in a file, and a broker that has neither asks the others. A broker process that has been running since the point
-proves ownership too. The owner writes a new point as soon as it deletes the record.
+Retention, a repair or a new disk may have removed that record from a broker's log. So the point's writer also saves the
+record's identity in a file, and a broker that finds it in neither place asks the other brokers. A broker process that
+has been running since the point was written also proves ownership. The owner writes a new point as soon as it deletes
+the record from its log.
 
-A node that starts while its disk is not mounted restores itself. The real disk takes the backup back by itself if that
-loses nothing: the restored node has stopped cleanly, and has received no record. Otherwise the operator decides, by
-naming the restore in `barnabas.backup.take.over`. The points of the restore stay for the rest of their window.
+A node that starts while its disk is not mounted restores itself from the backup, and so takes the backup over. When it
+later starts with the real disk, it takes the backup back automatically if that loses nothing: the restored node must
+have stopped cleanly and received no records. Otherwise the operator decides, by naming the restore in
+`barnabas.backup.take.over`. The points that the restored node wrote are kept until they expire.
 """
 
 from __future__ import annotations
@@ -175,8 +178,10 @@ async def _may_take_over(latest: PointHeader, context: BackupContext, brokers: B
 
 
 def adopt(state: BackupState, generation: str) -> BackupState:
-    """Converts the state of another generation into the basis of this generation's first point, which must be a full
-    point. Leader epochs are set to -1, so that each leader compares the backed-up ranges with its log.
+    """Prepares the backup state of another generation (restore) as the basis of this generation's first backup point.
+
+    That point must be a full point. Leader epochs are set to -1, so that each leader compares the backed-up ranges with
+    its log.
     """
     header = replace(
         state.header,

@@ -1,8 +1,9 @@
 """A broker's part in a backup point: it reports the high watermarks of the partitions that it leads, and uploads.
 
-All brokers pause their high watermarks before any of them resumes, so the reported offsets all held at one instant.
-Everything that acts on a record (a consumer, a transaction marker, a response to acks=all) waits for a high watermark.
-So nothing in the cut depends on a record outside it. Offsets taken one broker after another would tear transactions.
+All brokers pause their high watermarks before any of them resumes, so the reported offsets form a consistent snapshot
+of the cluster, called a cut. Everything that acts on a record (a consumer, a transaction marker, a response to
+acks=all) waits for a high watermark. So nothing in the cut depends on a record outside it. If brokers reported one
+after another without pausing, the backup could contain only part of a transaction.
 
 Appends continue during the pause. It lasts one round trip, never waits for the store, and ends by itself if the
 coordinator is slow; the cut is then dropped.

@@ -1,12 +1,13 @@
-"""Decides which offsets of a partition to upload, and applies the result to its backup. Pure.
+"""Decides which offsets of a partition to upload, and applies the result to its backup. Does no I/O.
 
-Only committed records are uploaded, so ordinary truncation never concerns the backup. After an unclean election or a
-power failure it may have records that the leader lacks. Each new leader therefore compares the epoch of the backup's
-last offset with its own log, as it does for a follower, and the backup drops the ranges that differ.
+Only committed records are uploaded, so ordinary truncation never concerns the backup. But after an unclean election or
+a power failure, the backup may have records that the leader lacks. Each new leader therefore compares the epoch of the
+backup's last offset with its own log, as it does for a follower, and the backup drops the ranges that differ.
 
-A compacted log must not mix old ranges with newer ones that compaction has thinned out: without its tombstone or abort
-marker, an old record would come back. So a part of such a log is uploaded only if it reaches the end and still has all
-its records. Otherwise the whole log is uploaded, from one list of segments.
+The backup of a compacted log must not mix old ranges with newer ranges that have since been compacted. If compaction
+has removed a tombstone or an abort marker, a restore would bring the old record back. So a compacted log is uploaded
+incrementally only if the new part reaches the log's end and still has all its records. Otherwise the whole log is
+uploaded, from one list of segments.
 
 Damaged batches are left out, and recorded as gaps. An upload with a new gap does not replace intact ranges.
 """
@@ -31,10 +32,13 @@ COMPACTED_SIZE_RATIO: Final = 2
 
 class Plan(NamedTuple):
     target: PartitionBackup
-    """The partition's backup as it should be at the cut, but with only the ranges that are already uploaded."""
+    """The partition's backup with the offsets that it should reach, but with only the ranges uploaded so far."""
     task: Task | None
     replaces_intact: bool = False
-    """Whether the whole log is uploaded, although the backup could continue without that."""
+    """Whether the whole log is uploaded again although its existing backup is usable.
+
+    The upload is then discarded if it lacks batches that the backup has.
+    """
 
 
 class Applied(NamedTuple):
@@ -50,8 +54,8 @@ def plan(
 ) -> Plan:
     """Decides what to upload to bring a partition's backup from `old` to `position`.
 
-    `optional` holds spans to upload again (rewriting.py). For a compacted log, such a span without a size stands for
-    the whole log.
+    `optional` holds spans to upload again (rewriting.py). For a compacted log, an optional span whose `size` is -1
+    requests an upload of the whole log.
     """
     target = _target(old, position)
     start, end, ranges = target.start_offset, target.end_offset, target.ranges
@@ -80,11 +84,10 @@ def plan(
 
 
 def without_new_remote_segments(old: PartitionBackup | None, position: Position) -> Position:
-    """Returns the position with its tiered end offset moved back to the one in `old`, so that newly tiered records stay
-    in the backup.
+    """Returns the position with the tiered end offset of `old`, so that newly tiered records stay in the backup.
 
-    This is for a point whose list of remote segments is out of date, so that a restore would not find the new segments.
-    The position is returned unchanged if some of those records are neither in the backup nor on the disk.
+    This is needed when a backup point has an outdated list of remote segments, because a restore would not find the new
+    segments. The position is returned unchanged if some of the newly tiered records exist only in tiered storage.
     """
     tiered_end = 0 if old is None else old.tiered_end_offset
     uploaded_end = old.ranges[-1].end_offset if old is not None and old.ranges and not old.needs_upload else 0

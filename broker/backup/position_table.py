@@ -1,7 +1,7 @@
-"""The positions of the partitions that a broker leads, as of its last cut.
+"""Tracks the log positions of the partitions that a broker leads, as of the last cut for a backup point.
 
-A cut compares each log with its snapshot from the cut before, and only a log that differs gets a new snapshot and
-position. No change of a log has to announce itself, so none can be forgotten.
+At each cut, every log is compared with its previous snapshot, and only a changed log gets a new snapshot and position.
+Logs do not have to report their changes, so no change can be missed.
 """
 
 from __future__ import annotations
@@ -106,9 +106,10 @@ class PositionTable:
 def _find_changed(
     replicas: Iterable[tuple[PartitionKey, Replica]], known: Mapping[PartitionKey, LogSnapshot]
 ) -> tuple[int, dict[PartitionKey, LogSnapshot]]:
-    """Returns how many of the replicas belong in a cut, and new snapshots for those that differ from the known ones.
+    """Returns the number of replicas that this broker reports for a backup point, and snapshots of those that changed.
 
-    This is all that an idle partition costs, so it makes no call for one. It compares every field of a snapshot.
+    A replica has changed if its log differs from its snapshot in `known`, in any field. The comparison is inlined,
+    because it runs for every idle partition.
     """
     count, changed = 0, {}
     for key, replica in replicas:

@@ -1,10 +1,10 @@
-"""Uploads ranges that are already in the backup again, spreading the work over many points. Pure.
+"""Uploads ranges that are already in the backup again, spreading the work over many points. Does no I/O.
 
 Consolidation, erasure and repair each make passes over all partitions. A pass continues where the previous point left
 it, and so reaches the last partition however much there is to do.
 
-A part of a compacted log may replace ranges only if it has their size, which shows that compaction has not changed it.
-Otherwise the whole log is uploaded; planning.py says why.
+In a compacted log, ranges are replaced individually only if the new upload has the same size as the old ranges, which
+shows that compaction has not changed them. Otherwise the whole log is uploaded; planning.py says why.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ COMPACTED_BYTES_MAX: Final = 16 << 20
 """Consolidation uploads a whole compacted log only up to this size."""
 
 ChooseGroups = Callable[[Sequence[Range]], Iterable[Sequence[Range]]]
-"""Returns the runs of a partition's ranges that are to be uploaded as one, in ascending order."""
+"""A function that groups a partition's ranges. Each group is uploaded as one range, and groups come in offset order."""
 
 
 class Logs(NamedTuple):
@@ -62,7 +62,9 @@ class RewritePass:
             yield
 
     def advance(self) -> bool:
-        """Notes that the planned spans were uploaded, as far as they can be. Returns whether the pass has ended."""
+        """Records that the upload of the planned spans is over, even if some failed. Returns whether the pass has
+        ended.
+        """
         self._done = self._planned
         return self._done[0] == len(self._keys)
 

@@ -1,4 +1,8 @@
-"""The backup on one broker: coordinates if it is this broker's turn, answers the coordinator, and keeps the status."""
+"""The backup service of one broker.
+
+It answers the backup coordinator's calls and keeps the backup's status. On the active broker with the lowest id, it
+also runs the coordinator.
+"""
 
 from __future__ import annotations
 
@@ -158,14 +162,17 @@ class BackupService:
         return check.damaged_segments if (check := self.status.check).damage else ()
 
     def point_time_ms(self) -> int:
-        """Returns the time that a point would get now, by this broker's clock or, if later, by the coordinator's."""
+        """Returns the timestamp that a backup point would get now: the later of this broker's and the coordinator's
+        time.
+        """
         status = self.status
         return max(self._context.point_clock.wall_ms(), status.point_ms, status.current_ms + status.age_ms)
 
     def may_delete(self, segment_id: Uuid, time_ms: int) -> bool:
         """Whether a remote segment whose deletion began at `time_ms` can be deleted, because no backup point needs it.
 
-        Clocks may be wrong, so this also waits until the backup has a cut from after the first call for the segment.
+        Clocks may be wrong, so the result also stays False until the backup has caught up with the moment of the first
+        call for this segment.
         """
         # In the other states the age may be from the store, and so from a wall clock.
         is_current = self.status.state in (State.OK, State.DAMAGED)
@@ -178,7 +185,7 @@ class BackupService:
         return True
 
     def is_expired(self, time_ms: int) -> bool:
-        """Whether all points that can be restored are later than this time."""
+        """Whether `time_ms` is before the oldest backup point that can be restored, with a margin for clock skew."""
         return self.status.oldest_ms > time_ms + _clock_margin_ms(self._context)
 
     async def handle(self, request: bytes) -> bytes:
@@ -234,8 +241,8 @@ class BackupService:
     async def _claim_new_url(self) -> None:
         """Marks an empty store as encrypted, before the first point is written.
 
-        The first point waits until all brokers have the URL. Meanwhile a broker that got the URL without the secret
-        must not find the store empty, because it would write its final point there unencrypted.
+        The first point waits until all brokers have the URL. Until then, a broker may have the URL but not the
+        encryption secret. If it stopped and found the store empty, it would write its final point there unencrypted.
         """
         context = self._context
         if context.store.secret is not None and not self._has_claimed and not context.known_store.store.id:

@@ -62,8 +62,9 @@ class Evidence(NamedTuple):
     stale: str = ""
     """A description of the partitions that the latest point lacks. `gaps` does the same for damaged offsets."""
     reported: Verdict | None = None
-    """The state to report until this broker has itself made and checked a point: its earlier state, or the
-    coordinator's.
+    """The backup state to report until this broker has made and checked a backup point itself.
+
+    It is this broker's earlier state, or the state received from the backup coordinator.
     """
     stalled_s: float = 0.0
     """How long the current attempt has run, if that is too long; otherwise 0. A store that hangs raises no error."""
@@ -72,8 +73,8 @@ class Evidence(NamedTuple):
 
 
 def judge(evidence: Evidence) -> Verdict:
-    """Returns the backup's state and the reason for it, as shown in the status, the metrics and the log. The age of a
-    point does not count.
+    """Returns the backup's state and the reason for it, as shown in the status, the metrics and the log. The age of the
+    latest backup point does not affect the state.
     """
     if evidence.failure is not None:
         return evidence.failure
@@ -106,7 +107,7 @@ class BackupStatus(msgspec.Struct, frozen=True):
     is_owner: bool = False
     """Whether the backup was found to be this cluster's."""
     shares_segments: bool = False
-    """Whether the backup's owner is a restore or a copy of this cluster, and so reads the same remote segments."""
+    """Whether another cluster, restored or copied from this one, owns the backup and reads the same remote segments."""
     proven_point: int = 0
     """The latest point for which a check has found everything that a restore reads; 0 if there is none, or if damage
     was found since."""
@@ -114,7 +115,7 @@ class BackupStatus(msgspec.Struct, frozen=True):
     """When the latest check that found no damage began."""
     age_ms: int = -1
     proven_age_ms: int = -1
-    """The age of `proven_ms`. Like `age_ms` for `current_ms`, it is measured by the monotonic clock."""
+    """The time since the latest check that found no damage began, measured by the monotonic clock."""
     unproven_ms: int = -1
     """The time since the last successful check began, or the age of this process if no check has succeeded."""
     check: CheckResult = CheckResult()
@@ -122,7 +123,7 @@ class BackupStatus(msgspec.Struct, frozen=True):
     url: str = ""
     """The URL from which `backup_id` was read. Brokers have different URLs while a rolling restart changes it."""
     choices: Choices = ()
-    """The choices between differing replicas that the latest point reflects (choices.py)."""
+    """For each partition whose replicas had diverged, the choice of replica that the latest backup point reflects."""
 
     def as_entries(self) -> dict[str, str]:
         """Returns the status as DescribeConfigs shows it."""

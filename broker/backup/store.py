@@ -31,7 +31,7 @@ class BackupStore(NamedTuple):
     @property
     def description(self) -> str:
         """The store's URL and the id of its secret, which brokers compare to check that they use the same backup. Older
-        releases compare it with their plain URL, and so refuse an encrypted backup.
+        releases expect only the URL here, so they see a mismatch and refuse an encrypted backup.
         """
         return str(self.location) + (f"{ENCRYPTED_MARK}{self.secret.id.hex()}" if self.secret else "")
 

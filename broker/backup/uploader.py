@@ -39,8 +39,10 @@ FIRST_OBJECT_S: Final = 15.0
 finished object counts.
 """
 BACKLOG_BYTES: Final = 1 << 30
-"""The number of bytes after which an upload ends its divisible spans early. The coordinator keeps the progress and
-takes a new cut, so a failure during a long first backup loses little.
+"""The number of bytes after which an upload stops early, for spans that may be uploaded in part.
+
+The coordinator keeps the progress and continues with fresh log positions, so a failure during a long first backup loses
+little.
 """
 
 

@@ -1,15 +1,16 @@
-"""Appends points to the backup.
+"""Appends backup points to the store.
 
-A point is created only if its number is free. A writer that finds the number taken reads the backup again, and
-continues only if it is still this cluster's (ownership.py). It does the same if the store has another id, which every
-upload and point checks. An empty store gets a new id, so that the return of the former one is noticed too.
+A point is created with a conditional write, which fails if its number is taken. The writer then reads the backup again,
+and continues only if this cluster still owns it (ownership.py). It does the same if the store's id has changed; every
+upload and every point checks that id. An empty store gets a new id, so that the writer also notices when the former
+store comes back. A store that was reset to a snapshot keeps its id, so the writer also checks that the previous point
+exists.
 
-A store that was reset to a snapshot keeps its id, so each point also requires the point before it.
-
-Points ignore a step of the wall clock for up to five minutes, and ages are measured by the monotonic clock. If the
-clock is wrong for longer, or when the broker starts, points show the wrong time. For `--at` and for expiry they then
-count as made when it was corrected. If the brokers' clocks disagree, that of the newest point counts as right. Expiry
-counts downtime only after an hour.
+Timestamps of points ignore a jump of the wall clock for up to five minutes, and ages are measured by the monotonic
+clock. If the clock is wrong for longer, or is wrong when the broker starts, points get wrong timestamps. For `--at` and
+for expiry, such points count as made when the clock was corrected. If the brokers' clocks disagree, the clock of the
+broker that wrote the newest point is trusted. Time during which the broker was down counts towards expiry only after it
+has run for an hour.
 """
 
 from __future__ import annotations
@@ -50,8 +51,9 @@ from storage.remote.errors import ObjectExistsError
 from storage.remote.jobs import PutObject
 
 POINTS_PER_FULL: Final = 120
-"""The maximum distance between full points, and so the most points that a restore reads. Consolidation runs at the same
-interval.
+"""The maximum number of backup points from one full point to the next, and so the most points that a restore reads.
+
+Consolidation of small ranges runs at the same interval.
 """
 
 
@@ -70,7 +72,9 @@ class PointWriter:
         """The id in the store at the last `sync`, also if the backup there is not this cluster's."""
         self.oldest_ms = -1
         self.is_owner = False
-        """Whether a `sync` has found the backup to be this cluster's. A later fence does not reset it."""
+        """Whether a `sync` has found the backup to be this cluster's. It stays True if another cluster takes the backup
+        over later.
+        """
         self._in_sync_s = -math.inf
         """When `latest` was last known to be the store's latest point."""
         self._digest = MetadataDigest(self._executor)
@@ -97,8 +101,8 @@ class PointWriter:
 
     @property
     def is_in_sync(self) -> bool:
-        """Whether `latest` was recently confirmed to be the store's latest point. After a long time, a conditional
-        write proves nothing, because another writer's point with the next number may have expired.
+        """Whether `latest` was recently confirmed to be the store's latest point. Otherwise a conditional write cannot
+        detect another writer: that writer's point with the next number may already have expired and been deleted.
         """
         return self._clock.monotonic() - self._in_sync_s < self._context.expiry_period_s
 
@@ -209,8 +213,11 @@ class PointWriter:
         is_clean_stop: bool = False,
         only: Collection[PartitionKey] | None = None,
     ) -> PointHeader:
-        """Appends a point, whose ranges are those of `latest` or `draft`. Raises RetryError if the number is taken.
-        With `only`, the other partitions are as in `latest`."""
+        """Appends a backup point. Raises RetryError if another writer has taken its number.
+
+        All ranges in `partitions` must come from `latest` or `draft`. If `only` is given, all other partitions must be
+        unchanged since `latest`.
+        """
         assert self.is_owner and self._is_prepared, "a point is written only after the check of the ownership"
         assert not (is_clean_stop and stale), "a clean stop lacks nothing"
         before, begun_s = self.latest, self._clock.monotonic()
