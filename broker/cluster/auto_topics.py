@@ -3,7 +3,7 @@ groups.
 
 One request goes to the controller, however many clients ask. Their responses wait for the topic, because creation takes
 milliseconds while a client's retry takes up to a second. Internal topics always get the settings that their
-coordinators rely on, and topics of the cluster file those that it declares.
+coordinators rely on, and topics declared in the cluster file get the declared settings.
 
 Counterpart: AutoTopicCreationManager, which does not wait.
 """
@@ -56,11 +56,11 @@ class InternalTopic(NamedTuple):
 
 def plan_internal_topic(name: str, config: NodeConfig, registered_brokers: int | None) -> InternalTopic:
     """Returns the settings with which an internal topic is created. `registered_brokers` includes fenced ones, so that
-    an outage never lowers a replication factor. It is None while it is unknown.
+    an outage never lowers a replication factor. It is None while the number is unknown.
 
-    Kafka's defaults need three brokers. Files for small clusters lower `offsets.topic.replication.factor`, but often
-    miss the keys of the other topics. On Kafka, transactions or share groups then wait forever. Here such a topic
-    follows the offsets topic.
+    Kafka's defaults need three brokers. Configurations for small clusters lower `offsets.topic.replication.factor`, but
+    often forget the other internal topics. On Kafka, transactions or share groups then wait forever. Here those topics
+    get the replication factor of the offsets topic if there are too few brokers for the default.
     """
     topic = _configured_topic(name, config)
     if name == GROUP_METADATA_TOPIC or registered_brokers is None:
@@ -186,8 +186,8 @@ class AutoTopics:
     async def until_served(self, names: Collection[str], *, is_known_elsewhere: bool = False) -> None:
         """Waits up to `WAIT_MAX_S` until this broker serves the named topics that are being created.
 
-        With `is_known_elsewhere`, the client learned of the topics from a broker with newer metadata, so this waits for
-        all of them.
+        With `is_known_elsewhere`, it also waits for topics that this broker is not creating. Use that if the client
+        learned of the topics from a broker with newer metadata.
         """
         until_s = self._clock.monotonic() + WAIT_MAX_S
         while (left_s := until_s - self._clock.monotonic()) > 0:

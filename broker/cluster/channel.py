@@ -1,8 +1,9 @@
 """The channel to the active controller, for the broker's own requests and for forwarded client requests.
 
 If the active controller is in this process, a request starts immediately, so the requests of a connection keep their
-order. Otherwise it goes to the known quorum leader. Requests wait out an election, and interrupted ones are resent: as
-in Kafka, their first attempt may have succeeded. The channel does not wait for responses from a deposed leader.
+order. Otherwise it goes to the known quorum leader. During an election, requests wait. An interrupted request is sent
+again, as in Kafka, although its first attempt may have succeeded. The channel does not wait for responses from a
+deposed leader.
 
 Client requests go in an envelope with the client's principal. The broker's own requests need none, because the
 connection identifies it. Counterpart: NodeToControllerChannelManager, RaftControllerNodeProvider, ForwardingManager
@@ -63,7 +64,7 @@ FORWARDABLE: Final = frozenset(
 LOOPBACK: Final = "127.0.0.1"
 WAITING_MAX: Final = 1000
 RETRY_S: Final = 0.05
-"""The delay before checking the leader again if no change is notified. It doubles each time."""
+"""The initial delay before looking for the active controller again. It doubles after each attempt."""
 RETRY_MAX_S: Final = 0.5
 
 

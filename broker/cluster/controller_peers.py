@@ -1,5 +1,5 @@
-"""Connections to a remote active controller, one per purpose. Responses arrive in order, so a heartbeat must not queue
-behind a client's request, nor an ISR change behind either.
+"""Connections to a remote active controller, one per purpose. Responses arrive in order, so heartbeats, ISR changes and
+client requests each have their own connection and cannot delay one another.
 
 All connections go to the same node, and are replaced after a leader change. Client requests go in an Envelope, and
 their responses are returned unchanged; errors in the broker's own requests raise ApiError. Counterpart:

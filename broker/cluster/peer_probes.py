@@ -72,8 +72,9 @@ def find_targets(cluster: ClusterImage, voters: VoterSet, config: NodeConfig) ->
 
 
 def choose_peers(node: int, machines: Mapping[int, Machine]) -> list[int]:
-    """Returns the ids of the brokers that `node` probes. Each machine probes all brokers of the next machines, and its
-    brokers divide that work. Brokers on the same machine are skipped, because no firewall lies between them.
+    """Returns the ids of the brokers that `node` probes. The machines form a ring, and each probes all brokers on the
+    next `PEERS_MAX` machines. The brokers of one machine divide that work. Brokers on the same machine are skipped,
+    because no firewall lies between them.
     """
     groups = list(group_by_machine(machines).values())
     position, own = next((position, each) for position, each in enumerate(groups) if node in each)

@@ -103,7 +103,7 @@ class BrokerLifecycle:
         """Creates the lifecycle of a broker that has not registered yet. `metadata_offset` returns the last metadata
         offset that this node has published. `on_directory_unreported` is called if a failed directory cannot be
         reported to the controller in time. `cordoned_directories` is reported once the metadata.version supports it.
-        `stored_registration` also sees metadata that is not published yet.
+        `stored_registration` returns this broker's registration in the metadata, even if it is not published yet.
         """
         self._identity = identity
         self._channel = channel
@@ -421,8 +421,11 @@ class BrokerLifecycle:
 
 
 class ReplacementCheck:
-    """A publisher that stops a running broker once another machine has registered with its id, as can happen during a
-    long network partition. It runs before the others, which would take the replacement's roles for this node's."""
+    """A metadata publisher that stops a running broker once another machine has registered with the same broker id.
+
+    That can happen during a long network partition. This publisher runs before the others, which would otherwise treat
+    the replacement's partitions and roles as this node's.
+    """
 
     def __init__(self, identity: BrokerIdentity) -> None:
         self._identity = identity
