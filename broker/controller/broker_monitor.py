@@ -5,10 +5,10 @@ controller does the same for every broker. A refused connection means that the p
 now, unless it has sent a heartbeat meanwhile. A hung or unreachable broker does not refuse, and keeps its whole
 session. The kernel closes a dead process's sockets one by one, so the controller tries several times.
 
-A refusal counts only if the listener once accepted a connection from this node: firewalls refuse too, `localhost` may
-mean another machine here, and a newly registered broker does not listen yet. So every controller, active or not,
-connects to each broker once as soon as it is unfenced. A broker that was never reached keeps its whole session, but
-once its connection is gone, a new process with the same log directories may replace it immediately.
+A refusal counts only if this node has connected to that listener before. Otherwise the cause may be a firewall, an
+advertised `localhost` that belongs to another machine, or a new broker that does not listen yet. So every controller,
+active or not, connects to each broker once as soon as it is unfenced. A broker that was never reached keeps its whole
+session, but once its connection is gone, a new process with the same log directories may replace it immediately.
 
 Apache Kafka has no counterpart: it notices a killed broker only after `broker.session.timeout.ms`.
 """

@@ -233,7 +233,9 @@ class BrokerSessions:
 
     def _leave(self, incarnation: BrokerIncarnation) -> Steps[None]:
         """Removes the broker from its partitions in batches, interleaved with other requests, and fences it with the
-        last batch. So a controller that takes over in between still finds a broker to fence."""
+        last batch. Fencing comes last so that, if the controller changes midway, the new controller sees an unfenced
+        broker and finishes the job.
+        """
         broker = self._unfenced_broker(incarnation)
         if broker is None:
             return

@@ -237,8 +237,8 @@ def _previous_incarnation_records(
 def _is_of_restore(registration: BrokerRegistration) -> bool:
     """Whether the registration was written by a restore from a backup.
 
-    Only the clean shutdown file shows that the broker itself was restored too: the operator chooses a voter's directory
-    id, so a newly formatted node may have the same one.
+    This does not prove that the registering broker has the restored data; only its clean shutdown file does. A matching
+    directory id is not enough, because the operator can format a new voter with the same id.
     """
     return not registration.listeners
 

@@ -1,7 +1,9 @@
-"""Tracks the candidates for an election by the longest log, and which of them provably lost no records.
+"""Tracks which replicas are candidates when a leader is elected by the longest log, and which provably lost no records.
 
-Kafka forgets a replica that restarts uncleanly. Here it becomes a candidate, for as long as the partition acknowledges
-no further record. Its proof has to be renewed at every restart, so one that another controller has handled ends it.
+Kafka drops a replica from the eligible leaders when it restarts after an unclean shutdown. Here the replica becomes a
+candidate, and stays one until the partition acknowledges another record. The proof that its log is intact is tied to
+its broker epoch, and must be renewed at every restart. So the proof lapses if a controller that does not track
+candidates handles a restart.
 """
 
 from __future__ import annotations
@@ -21,8 +23,10 @@ class Restart(NamedTuple):
     is_clean: bool
     intact: IntactLogs | None
     had_log_recovery: bool
-    """Whether the previous incarnation reported on its logs after a crash. Apache Kafka and older releases do not: they
-    leave no proof of intact logs, so their data opens as it would there.
+    """Whether the broker's previous process supported reporting the state of its logs after a crash.
+
+    Apache Kafka and older releases do not. They leave no proof that logs are intact, so Kafka's rules apply to their
+    data.
     """
 
     def has_kept(self, topic_id: Uuid, partition: int) -> bool:
@@ -50,8 +54,10 @@ def update_candidates(
     restart: Restart | None,
     partition: tuple[Uuid, int],
 ) -> list[Candidate]:
-    """Returns a partition's election candidates: the `known` ones, and the replicas that are `leaving` the ISR and ELR.
-    `cluster` must already have the restarted broker's new registration.
+    """Returns the candidates for electing a partition's leader by the longest log.
+
+    These are the `known` candidates, plus the replicas that are `leaving` the ISR and ELR. `cluster` must already have
+    the restarted broker's new registration.
     """
     epochs = {each.broker_id: each.intact_epoch for each in known}
     for each in leaving:

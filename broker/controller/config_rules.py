@@ -21,7 +21,7 @@ from config.node_config import NodeConfig
 from protocol.errors import ApiError, ErrorCode
 
 EFFECTIVE_CONFIGS_MAX = 100
-"""Many topics share their settings, so a small cache is enough."""
+"""The maximum number of cached effective topic configurations. Many topics share their settings, so few are needed."""
 
 _KEYS: dict[int, dict[str, ConfigKey]] = {
     ResourceType.TOPIC: TOPIC_KEYS,
@@ -85,8 +85,8 @@ class NodeConfigRules:
     ) -> str | None:
         """Returns the value that a resource inherits for a key that it does not set; None for the built-in default.
 
-        Another broker's properties file is unknown here, so that broker resolves such values before it forwards a
-        change (`incremental_alter_configs.py` of the handlers).
+        Another broker's properties file is unknown here, so a broker fills in values from its own file before it
+        forwards a change (`broker/api/handlers/incremental_alter_configs.py`).
         """
         if resource.type == ResourceType.TOPIC:
             return self.topic_value(key, {}, broker, cluster)
@@ -143,8 +143,11 @@ class NodeConfigRules:
         return configs
 
     def _layers_with(self, cluster: Mapping[str, str], broker: Mapping[str, str]) -> ConfigLayers:
-        """Returns layers with only the settings that topics use. Other settings of another broker may not fit this
-        node's file."""
+        """Returns this node's configuration layers with the given cluster and broker settings applied.
+
+        Only settings that affect topics are applied, because another broker's other settings may conflict with this
+        node's properties file.
+        """
         # This is called for each partition and rarely changes, so the last result is cached.
         if self._asked != (cluster, broker):
             self._asked = (cluster, broker)

@@ -1,8 +1,8 @@
 """Dynamic configuration: turns IncrementalAlterConfigs and AlterConfigs requests into records.
 
 Each resource has its own error, and is changed atomically. AlterConfigs, the legacy call, replaces all of a resource's
-configuration: keys that it does not name are removed. For brokers a record is written even if the value stays the same,
-so that they reload the file that it names, such as a key store.
+configuration: keys that it does not name are removed. For a broker setting, a record is written even if the value stays
+the same. That makes the broker reload a file named by the setting, such as a key store.
 
 Counterpart: ConfigurationControlManager and the configuration handlers of ControllerApis (KIP-226, KIP-339).
 """

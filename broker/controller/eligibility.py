@@ -1,4 +1,4 @@
-"""Keeps the eligible leader replicas (ELR) correct when their basis changes outside of a partition.
+"""Keeps the eligible leader replicas (ELR) correct when min.insync.replicas or the ELR feature changes.
 
 A replica is eligible because its leader acknowledges nothing while the ISR is smaller than min.insync.replicas. So the
 controller and the leader must agree on that minimum. Apache Kafka empties all ELRs when it changes, which leaves a
@@ -33,9 +33,10 @@ Response = TypeVar("Response")
 def add_min_isr_changes(view: ControllerView, result: ControllerResult[Response]) -> Steps[ControllerResult[Response]]:
     """Adds the partition changes that are needed if the result changes min.insync.replicas or the ELR feature.
 
-    Where the leader may now acknowledge records, the ELR is emptied. Where the minimum rises, the partition epoch rises
-    too: the leader cannot change the ISR until it has read that epoch, and with it the new minimum. The order of the
-    records is safe even if there are too many for one batch."""
+    A partition's ELR is emptied if its ISR is large enough for the leader to acknowledge records. If the minimum rises,
+    the partition epoch is bumped, so that the leader cannot change the ISR before it has read the new minimum. The
+    order of the records is safe even if there are too many for one batch.
+    """
     if not any(_affects_min_isr(record) for record, _ in result.records):
         return result
     after = view.after(result.records)
@@ -75,9 +76,11 @@ def _affects_min_isr(record: Message) -> bool:
 def remove_stale_replicas(view: ControllerView) -> Steps[list[VersionedRecord]]:
     """Returns records that correct the ELRs which a new active controller finds.
 
-    Apache Kafka and earlier versions of Barnabas keep a replica eligible after a reassignment has removed it, and even
-    after another one has added it again with an empty log. The metadata does not distinguish that replica from an added
-    one that was in sync. So an added replica stays eligible only if it was the last leader."""
+    Apache Kafka and earlier versions of Barnabas leave a replica in the ELR after a reassignment has removed it. It
+    stays there even if a later reassignment adds it back with an empty log. In the metadata, that looks the same as a
+    newly added replica that was really in sync. So a replica that is being added stays eligible only if it was the last
+    leader.
+    """
     records: list[VersionedRecord] = []
     for topic, index, partition in (yield from concerned_partitions(view.image, lambda each: bool(each.elr))):
         yield

@@ -1,8 +1,8 @@
 """Changes of finalized feature levels. A request is atomic.
 
-A level must be served by this controller, by every registered broker and by every other controller. kraft.version
-belongs to Raft, so the outcome only says that it is to be upgraded, and has a NoOpRecord for whose offset the request
-can wait.
+A level must be supported by this controller, by every registered broker and by every other controller. kraft.version is
+stored by Raft, not in a metadata record. So for kraft.version the result only names the new level, and contains a
+NoOpRecord so that the request has an offset to wait for.
 
 Counterpart: FeatureControlManager (KIP-584, KIP-778, KIP-1022).
 """

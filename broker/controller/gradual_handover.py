@@ -1,11 +1,11 @@
 """Moves the leaderships of a broker that wants to stop in small steps, before its controlled shutdown begins.
 
-If hundreds move at once, all their clients log in at the new leaders in the same moment, and writes wait in that queue.
+If hundreds move at once, all their clients authenticate with the new leaders at the same moment, which delays writes.
 Each step is an ordinary election among in-sync replicas: the broker stays active and in every ISR meanwhile. The
 controlled shutdown then moves the rest, as it does for a broker with few leaderships.
 
-The steps follow the broker's heartbeats, which come every 50 ms now. The schedule is soft state, so a new controller
-begins another one. Kafka moves all leaderships at once.
+Heartbeats trigger the steps; a stopping broker sends one every 50 ms. The schedule is kept only in memory, so a new
+controller starts it over. Kafka moves all leaderships at once.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
 """Collects the brokers' health reports on the active controller, and acts on the verdict of `impairment.py`.
 
-An impaired broker hands over its leaderships, and is *demoted* until it has been well for some minutes: elections
-choose it only if no other replica can lead. All of this is soft state, so a new controller judges anew.
+An impaired broker hands over its leaderships, and is *demoted* until it has been healthy for some minutes: elections
+choose it only if no other replica can lead. All of this is kept only in memory, so a new controller starts from fresh
+reports.
 """
 
 from __future__ import annotations
@@ -43,10 +44,10 @@ class _ReceivedReport(NamedTuple):
     summary: object
 
     def drop_restarted_peers(self, cluster: ClusterImage) -> HealthReport:
-        """Returns the report without the probes of brokers that have restarted without the sender knowing.
+        """Returns the health report without its outdated probes: those of brokers that have since restarted.
 
-        A broker's epoch is the offset of its registration, so a sender whose metadata ends before it has probed the
-        earlier process.
+        A broker's epoch is the offset of its registration. If the sender's metadata ends before that offset, the sender
+        has probed the broker's previous process.
         """
         current = (each for each in self.report.listeners if cluster.broker_epoch(each.node) <= self.metadata_offset)
         return replace(self.report, listeners=tuple(current))
@@ -79,8 +80,9 @@ class ImpairedBrokers:
         self._impairments = {}
 
     def choose_impairment(self, receiver: int) -> Impairment | None:
-        """Returns the impairment to report in a heartbeat response to `receiver`: its own, or else any other
-        broker's.
+        """Returns the impairment to name in a heartbeat response to broker `receiver`.
+
+        This is the receiver's own impairment if it has one, otherwise that of any other broker, or None.
         """
         return self._impairments.get(receiver) or next(iter(self._impairments.values()), None)
 

@@ -1,11 +1,12 @@
 """Decides whether a broker is impaired: it sends heartbeats, but its disk hangs or a firewall blocks it.
 
-It is pure. There is a verdict only if all active brokers report, and their evidence blames brokers of exactly one
-machine. So nothing happens beside Apache Kafka's brokers or older releases, or if machines share a fault. A clients'
-port that all brokers have lost is no evidence, and so prevents no verdict on another fault. `impaired_brokers.py` acts
-on it.
+This module does no I/O. There is a verdict only if all active brokers report, and their evidence blames brokers of
+exactly one machine. So there is no verdict in a cluster with Apache Kafka brokers or older releases, or if several
+machines have the fault. A client port that is unreachable on all brokers is ignored, so it does not prevent a verdict
+on another fault. `impaired_brokers.py` acts on the verdict.
 
-Apache Kafka has no counterpart: such a broker removes its healthy followers from the ISR, and keeps leading.
+Apache Kafka has no counterpart: there, an impaired broker removes its healthy followers from the ISR, and keeps
+leading.
 """
 
 from __future__ import annotations
@@ -23,8 +24,9 @@ from protocol.extensions.node_health import (
 )
 
 SLOWER_FACTOR: Final = 10
-"""How many times slower than every disk of the other machines a disk must be to count as the fault. Those disks may be
-just as overloaded.
+"""A hung disk counts as a fault only if it is this many times slower than the slowest disk of the other machines.
+
+Otherwise all disks may simply be overloaded.
 """
 WITNESSES_MIN: Final = 2
 """The minimum number of failed probes for a verdict. If only one fails, the fault may be at either end."""

@@ -94,7 +94,7 @@ def leader_and_isr_records(
     restart: Restart | None = None,
     lost_directories: Collection[Uuid] = (),
 ) -> Steps[list[VersionedRecord]]:
-    """Returns the changes of `partitions` when one broker leaves them or comes back.
+    """Returns the records that update the leaders and ISRs of `partitions` when one broker goes down or comes back.
 
     The image still shows the broker as it was, so the broker to add counts as alive and the one to remove as dead. A
     broker that shut down uncleanly may have lost acknowledged records, so it leaves the ELR, too. Replicas of the
@@ -145,8 +145,9 @@ def reported_log_records(view: ControllerView, reports: LogReports) -> Steps[lis
 def full_disk_records(view: ControllerView, broker_id: int) -> Steps[list[VersionedRecord]]:
     """Returns records that move the leaderships on the broker's full disks to in-sync replicas with free space.
 
-    The broker also leaves the ISR if enough replicas remain, so that the new leader does not wait for it. Its metadata
-    log may be on the same disk, and then it cannot even learn of the new leader."""
+    The broker also leaves the ISR if enough replicas remain, so that the new leader does not wait for it. The broker
+    may be unable to follow at all: if its metadata log is on the full disk, it never learns of the new leader.
+    """
 
     def is_concerned(partition: PartitionRegistration) -> bool:
         return partition.leader == broker_id and view.is_full(partition, broker_id)
@@ -170,8 +171,9 @@ def impaired_broker_records(
 ) -> Steps[list[VersionedRecord]]:
     """Returns records that move an impaired broker's leaderships to replicas that can commit writes.
 
-    If it cannot follow, it also leaves each ISR that keeps its minimum without it. Those partitions are added to
-    `left_isrs`, and it does not leave them again. The `others` of its machine cannot take over.
+    If the broker cannot replicate as a follower, it is also removed from each ISR that has enough replicas without it.
+    Those partitions are added to `left_isrs`, so that the broker is not removed again after it has caught up as a
+    follower. `others` are the other impaired brokers on the same machine, which must not become leaders.
     """
     broker_id = impairment.node
     impaired = {broker_id, *(each.node for each in others)}
@@ -254,8 +256,9 @@ def _elect_leader(
 
 
 def balance_leaders(view: ControllerView) -> Steps[ControllerResult[bool]]:
-    """Elects the preferred replica for partitions that another one leads. The response is True if there may be more to
-    do."""
+    """Elects the preferred replica for partitions where it is not the leader. The result's `response` is True if there
+    may be more to do.
+    """
     records: list[VersionedRecord] = []
     for topic, partition_id, partition in view.image.topics.partitions():
         yield
@@ -272,8 +275,9 @@ def balance_leaders(view: ControllerView) -> Steps[ControllerResult[bool]]:
 
 
 def elect_unclean_leaders(view: ControllerView) -> Steps[ControllerResult[bool]]:
-    """Elects leaders for leaderless partitions of topics that allow unclean elections. The response is True if there
-    may be more to do."""
+    """Elects leaders for leaderless partitions of topics that allow unclean elections. The result's `response` is True
+    if there may be more to do.
+    """
     records: list[VersionedRecord] = []
     for topic, partition_id, _ in (yield from concerned_partitions(view.image, has_no_leader)):
         yield

@@ -54,8 +54,10 @@ class ElectionState(NamedTuple):
     intact: Collection[int]
     """The replicas in `members` that provably still have all acknowledged records."""
     fallback: int | None
-    """The last leader, which may be elected uncleanly after the long wait. None if an eligible replica stopped before
-    it, and so did not share its failure.
+    """The last leader, which may be elected uncleanly after the long wait for the other replicas.
+
+    It is None if an eligible replica stopped earlier than the leader, and so may have records that the leader lost in
+    its own failure.
     """
     waited_s: float
 
@@ -108,8 +110,9 @@ def choose_leader(
 
 
 def _is_replaceable(broker_id: int, state: ElectionState) -> bool:
-    """Whether to skip a replica in the election, because its log's end looks damaged and another former ISR or ELR
-    member has an equally complete log.
+    """Whether to skip a replica in the election because the end of its log looks damaged.
+
+    It is skipped only if another former ISR or ELR member has an equally complete log.
 
     A flipped bit in the last offset can make a log seem the longest, with a gap before its last batch. Compaction
     leaves gaps too, but only among old records, so no member's log would end within such a gap.
@@ -140,15 +143,19 @@ def _extends(report: LogReport, last_epoch: int, end_offset: int) -> bool:
 def _log_end(report: LogReport, reports: Collection[LogReport]) -> tuple[int, int]:
     """Returns the leader epoch and the end offset by which logs are compared.
 
-    A log that retention has emptied has no last epoch. It takes the highest one of the logs that end no later, so that
-    it does not rank behind them."""
+    A log that retention has emptied has no last epoch. It is given the highest epoch among the logs that end at or
+    before its own end offset, so that it does not rank below those logs.
+    """
     if report.last_epoch != UNKNOWN:
         return report.last_epoch, report.end_offset
     return max(each.last_epoch for each in reports if each.end_offset <= report.end_offset), report.end_offset
 
 
 def add_loss(losses: tuple[Loss, ...], loss: Loss) -> tuple[Loss, ...]:
-    """Returns a partition's losses with a new one at the end. Earlier losses at the same or a higher offset are
-    dropped, because the new one covers them, and so are those at an unknown offset."""
+    """Returns a partition's list of recorded data losses, with `loss` appended.
+
+    Earlier losses are dropped if their offset is unknown, or if the new loss covers them because their offset is the
+    same or higher.
+    """
     earlier = [each for each in losses if each.end_offset != UNKNOWN and not 0 <= loss.end_offset <= each.end_offset]
     return (*earlier, loss)[-LOSSES_MAX:]

@@ -4,13 +4,13 @@ The caller sets the target ISR, replicas and so on; `build` completes a reassign
 leader where the current one no longer qualifies, keeps the eligible leader replicas, and returns a record of only the
 changed fields, or None. Invariants:
 
-- a new leader comes from the ISR, or from the ELR if the ISR is empty; from anywhere only by an unclean election, which
-  shrinks the ISR to it and marks it as recovering;
+- a new leader comes from the ISR, or from the ELR if the ISR is empty. Any other replica needs an unclean election,
+  which shrinks the ISR to the new leader and marks the partition as recovering;
 - the ELR has only replicas with all acknowledged records: they left the ISR when it was too small to acknowledge more,
   and have kept their log since;
-- if no replica qualifies, their logs are compared (longest_log.py), and a leader that may lack records is stored as a
-  loss. Beside brokers that report no logs, the last known leader is elected once the ISR and the ELR are empty, but
-  never with a log that was created again;
+- if no replica qualifies, the replicas' logs are compared (longest_log.py). If the winner may lack records, a possible
+  data loss is recorded. If some brokers cannot report their logs, the last known leader is elected once the ISR and the
+  ELR are empty, unless its log has been recreated;
 - a replica on a full disk or a demoted broker is elected only if the partition would otherwise have no leader;
 - the leader epoch grows whenever the leader changes, and when a replica is dropped, so the dropped one is fenced off;
 - without ELR, the last member of the ISR is never removed: only that replica is known to have all acknowledged records.
@@ -146,8 +146,8 @@ class PartitionChange:
     def _empty_doubtful_isr(self) -> None:
         """Empties the target ISR if it is stale, or if it shrinks to brokers that may all be dead.
 
-        Otherwise the metadata would say that those brokers could acknowledge records, and the partition would depend on
-        the last of them.
+        Otherwise the metadata would claim that those brokers could still acknowledge records, and the partition could
+        not recover until the last broker in the ISR came back.
         """
         if self._is_isr_stale:
             self.isr = ()
@@ -289,8 +289,8 @@ class PartitionChange:
     def _keeps_log(self, replica: int) -> bool:
         """Whether the replica still has its log after this change.
 
-        A broker deletes the log of a removed replica. It replaces a log in a missing directory with an empty one,
-        unless the partition is waiting for that log.
+        A broker deletes the log of a removed replica. If the replica's log directory is missing, the broker creates an
+        empty log instead, unless the partition's ISR is empty and it needs the old log.
         """
         if replica not in self._partition.replicas or replica not in self.replicas:
             return False
@@ -382,8 +382,11 @@ class PartitionChange:
             record.last_known_elr = list(last_known)
 
     def _last_known_leader(self) -> tuple[int, ...]:
-        """Returns the replica to elect once none is eligible. If the last leader has lost its log, an eligible replica
-        takes its place."""
+        """Returns the last known leader, to be elected when no replica is in sync or eligible.
+
+        If the last leader has lost its log, returns the last replica that was eligible instead. The result is a tuple,
+        which may be empty.
+        """
         before = self._partition
         last = self.isr[:1] or ((before.leader,) if before.has_leader else before.isr[:1] or before.last_known_elr)
         last = tuple(replica for replica in last if replica in self.replicas)
@@ -432,8 +435,8 @@ def completed_reassignment(
 ) -> tuple[tuple[int, ...], tuple[int, ...]] | None:
     """Returns (replicas, ISR) after the reassignment, or None if it cannot end now.
 
-    All added replicas must be in sync. If the replication factor falls, all that stay must be, because ending the
-    reassignment would otherwise leave a smaller ISR than continuing with it.
+    All added replicas must be in sync. If the replication factor decreases, all remaining replicas must be in sync too,
+    so that completing the reassignment does not shrink the ISR further than necessary.
     """
     if not removing and not adding:
         return None

@@ -196,8 +196,10 @@ class PartitionChangeLogger:
 def _was_in_sync(before: PartitionRegistration, record: PartitionChangeRecord) -> bool:
     """Whether the new leader has all records that were acknowledged.
 
-    The record that ends a reassignment can both take a replica into the ISR, as the old leader asks, and have it lead.
-    One that cancels a reassignment may name an ISR for which no leader has vouched."""
+    A leader from outside the old ISR and ELR can still have them: the record that completes a reassignment may add a
+    replica to the ISR, at the old leader's request, and elect it in the same step. But a record that cancels a
+    reassignment may set an ISR that no leader has confirmed.
+    """
     if record.leader in before.isr or record.leader in before.elr:
         return True
     after = before.merge(record)

@@ -6,15 +6,17 @@ broker; fenced ones take replicas only where unfenced ones run out, and brokers 
 directories cordoned take none. When as many partitions were placed as there are unfenced brokers, racks and brokers are
 shuffled, so assignments do not repeat.
 
-The brokers of one machine (`common/machines.py`) fail together. So machines take turns within a rack, and one gets a
-second replica of a partition only if all others have one, even the ones that are down: an assignment outlasts a
-restart. With one broker on each machine, and racks on all or none, replicas are placed as by Apache Kafka.
+The brokers of one machine (`common/machines.py`) fail together. So machines take turns within a rack. A machine gets a
+second replica of a partition only if every other machine has one. That includes machines that are down, because an
+assignment outlasts a restart. If each machine has one broker, and either all or no brokers have a rack, replicas are
+placed as by Apache Kafka.
 
-Brokers whose disks are full take no replicas if the others span as many racks and machines as a partition can use. An
-assignment outlasts a full disk, so otherwise they take their share, but not as the preferred leader.
+Brokers whose disks are full take no replicas if the others span as many racks and machines as a partition can use.
+Otherwise they get their share of replicas, because the assignment will outlast the full disk, but are not made
+preferred leaders.
 
-A cluster with a minimum of replicas must create topics during a restart too. There a broker on its way down counts as
-fenced, which it will be in a moment.
+A cluster that enforces a minimum number of replicas must be able to create topics during a restart too. In such a
+cluster, a broker that is shutting down is treated as fenced, and so can take replicas.
 
 Counterpart: StripedReplicaPlacer.
 """
@@ -174,7 +176,7 @@ class _Brokers:
 
 
 def _interleave_machines(brokers: Sequence[_Broker]) -> list[_Broker]:
-    """Returns one broker of each machine, then the next one of each, and so on. Otherwise the order stays."""
+    """Reorders brokers so that their machines alternate: each machine's first broker, then its second, and so on."""
     of_machine: dict[Machine, list[_Broker]] = {}
     for broker in brokers:
         of_machine.setdefault(broker.machine, []).append(broker)

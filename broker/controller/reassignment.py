@@ -4,8 +4,9 @@ with an ISR change.
 While a reassignment lasts, the partition has its target replicas followed by those to be removed, and records which
 are being added and removed. Counterpart: the reassignment parts of ReplicationControlManager (KIP-455, KIP-860).
 
-When a reassignment ends, its replication throttle is removed, even if no tool waits for it. Only marked replica lists
-are removed, so a user's own stay. Apache Kafka leaves all of this to its tool.
+When a reassignment ends, its replication throttle is removed, even if no tool waits for it. Only lists of throttled
+replicas that are marked for automatic removal are removed, so a throttle that a user has set stays. Apache Kafka leaves
+all of this to its reassignment tool.
 """
 
 from __future__ import annotations

@@ -26,8 +26,9 @@ def check_not_replaced(
 ) -> Steps[None]:
     """Rejects the registration of a broker whose log directories have been replaced, by raising ApiError.
 
-    Replaced directories may return if they still hold the node's vote in the quorum. They may also return at an
-    unchanged address if a leaderless partition waits for them, as after a start with the wrong disk.
+    There are two exceptions. The registration is accepted if one of the directories is still this node's voter
+    directory in the quorum. It is also accepted if the broker's address is unchanged and a leaderless partition needs
+    those directories, which happens after a start with the wrong disk.
     """
     if not existing.has_replaced(request.log_dirs) or voter_directory in request.log_dirs:
         return

@@ -1,4 +1,7 @@
-"""The log ends in the brokers' last heartbeats. They are soft state: each heartbeat repeats them."""
+"""Keeps the log end offsets that brokers report in heartbeats, for electing the replica with the longest log.
+
+They are kept only in memory, because each heartbeat repeats them.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +32,7 @@ class ReportedLogs:
             current[key] = report, known[key][1] if key in known else now_s
 
     def find(self, key: _Key) -> tuple[dict[int, LogReport], float]:
-        """Returns a partition's reports by broker, and the seconds since the first of them."""
+        """Returns a partition's log reports by broker id, and the seconds since the first report arrived."""
         found = {broker_id: logs[key] for broker_id, logs in self._by_broker.items() if key in logs}
         now_s = self._clock.monotonic()
         first_s = min((since_s for _, since_s in found.values()), default=now_s)

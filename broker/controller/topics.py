@@ -4,7 +4,8 @@ Each topic has its own error. The records of all successful topics form one atom
 speculative image, so two creations in flight cannot both pass.
 
 Many frameworks ask for one replica by default. So an application's topic gets `barnabas.topic.min.replicas` if it asks
-for fewer. The minimum never causes a refusal: the application worked before the cluster grew, and must keep working.
+for fewer. A request is never rejected because this minimum cannot be met: the application worked before the cluster
+grew, and must keep working.
 
 Counterpart: ReplicationControlManager and the topic handlers of ControllerApis (KIP-4, KIP-195, KIP-464, KIP-516,
 KIP-525).
@@ -220,8 +221,11 @@ def _manual_partitions(
 
 
 def check_manual_replicas(view: ControllerView, replicas: Sequence[int], replication_factor: int | None) -> None:
-    """Raises INVALID_REPLICA_ASSIGNMENT unless the replicas are registered brokers, each given once, and as many as the
-    replication factor says, if there is one."""
+    """Validates a manual replica assignment for one partition. Raises INVALID_REPLICA_ASSIGNMENT.
+
+    The replicas must be distinct, registered brokers, each with a log directory that is not cordoned. If
+    `replication_factor` is given, their number must equal it.
+    """
     problem = None
     if not replicas:
         problem = "The assignment has a partition without replicas."
