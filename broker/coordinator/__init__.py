@@ -4,8 +4,9 @@ Start with `runtime/shard.py`.
 
 `runtime/` runs a shard for each partition that this broker leads. A request reads the shard's state and returns
 records, a reply and timers. The records are appended and then replayed into the state. The reply is sent when the high
-watermark covers everything that it depends on. Sessions, timers and parked joins are soft state, which may be lost with
-leadership. Losing leadership first fails the parked replies, so no offset commit is acknowledged and then truncated.
+watermark covers everything that it depends on. Sessions, timers and waiting joins are soft state: they are kept only in
+memory, and are lost with leadership. When a broker loses leadership, it first fails all pending replies, so no offset
+commit is acknowledged and then truncated.
 
 A coordinator in a network partition does not hear of its successor. Its writes are never committed, but it could return
 stale offsets, and a transaction would then process records twice. So it returns stable offsets (`require_stable`) only

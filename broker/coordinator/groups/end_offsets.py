@@ -56,7 +56,7 @@ class EndOffsets:
         return found
 
     def find_local_logs(self, name: str, numbers: Iterable[int]) -> dict[int, Log]:
-        """Returns the logs of the given partitions of a topic, as far as this broker leads them."""
+        """Returns the logs of those given partitions of a topic that this broker leads, by partition number."""
         topic, replicas = self._image().topics.by_name.get(name), self._replicas.by_name
         partitions = {} if topic is None else topic.partitions
         return {

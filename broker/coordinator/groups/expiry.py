@@ -7,9 +7,10 @@ retention is unaffected by a failover or restart.
 
 Counterparts: OffsetMetadataManager.cleanupExpiredOffsets, OffsetExpirationCondition; KIP-211.
 
-The offsets of deleted topics are removed too, committed and pending ones. A recreated topic keeps its own, which have
-another topic id, or were recorded after the deletion. A tombstone would remove them as well, so where a partition has
-both kinds, a transaction has to end first. Counterpart: OffsetMetadataManager.onPartitionsDeleted.
+The offsets of deleted topics are removed too, committed and pending ones. If the topic has been recreated, offsets of
+the new topic are kept; they have another topic id, or were written after the deletion. While a transaction is open, a
+partition can have offsets of both the old and the new topic. A tombstone would remove both, so the removal waits for
+that transaction to end. Counterpart: OffsetMetadataManager.onPartitionsDeleted.
 """
 
 from __future__ import annotations
@@ -208,7 +209,10 @@ class _Removal:
                 yield place
 
     def _are_gone(self, place: OffsetKey) -> set[bool]:
-        """Returns whether each committed or pending offset with this key belongs to a deleted topic, as a set."""
+        """Tests whether each committed or pending offset with this key belongs to a deleted topic.
+
+        Returns the set of the results, so {True, False} means that some do and some do not.
+        """
         return {
             offset.record_offset < self._end_offset and offset.topic_id in self._ids[place.topic]
             for offset in self._store.all_of(*place)

@@ -248,8 +248,8 @@ class GroupShard:
     def _remove_orphans(self) -> Iterator[None]:
         """Removes the offsets of deleted topics that no earlier coordinator of this shard has cleaned up.
 
-        The metadata is at least as new as this node's election, so it has every topic that an earlier coordinator
-        accepted an offset for, unless that topic was deleted.
+        A topic that is missing from the metadata must have been deleted. It cannot be too new, because this node's
+        metadata includes its own election, and so everything that earlier coordinators knew.
         """
         topics: set[tuple[str, Uuid]] = set()
         for offsets in (self.store.committed, *self.store.pending.values()):

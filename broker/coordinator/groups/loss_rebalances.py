@@ -3,20 +3,19 @@
 A running consumer keeps its position in memory, so moving its committed offset back (lost_offsets.py) does not reach
 it. It reads that offset only when a rebalance begins a new *generation* of its group.
 
-A rebalance has costs. It waits for dead members, and returns partitions without a committed offset to
-`auto.offset.reset`, which can skip records. So groups that correct their own positions are left alone, and one that
-lacks an offset rebalances only if it has provably read lost records. Before that, its empty partitions get their start
-as an offset, and it has time to commit what arrived in the others while its members were reconnecting
-(uncommitted_partitions.py).
+A rebalance has costs. It waits for dead members, and it applies `auto.offset.reset` to partitions without a committed
+offset, which can skip records. So groups that correct their own positions are left alone. A group with uncommitted
+partitions rebalances only if it has provably read lost records. Before that rebalance, the coordinator commits the
+start offset of the empty partitions, and gives the group time to commit in the others (uncommitted_partitions.py).
 
 The first matching rule applies:
 
 1. A cooperative group never rebalances, because its members would keep their positions.
-2. Nor does one that subscribes to a missing topic, because some clients would then assign no partitions.
-3. Nor does one of only Java, librdkafka or franz-go consumers. The exception is one that has committed in every
-   partition, always without a leader epoch: only a rebalance separates its old commits from new ones.
+2. A group that subscribes to a missing topic does not rebalance, because some clients would assign no partitions.
+3. A group of only Java, librdkafka or franz-go consumers corrects its own positions. It rebalances only if it has
+   committed in every partition, always without a leader epoch: nothing else then separates old commits from new ones.
 4. A group that has committed in every partition rebalances at once.
-5. Any other does only if a committed offset is beyond the log's new end.
+5. Any other group rebalances only if a committed offset is beyond the log's new end.
 """
 
 from __future__ import annotations
@@ -47,7 +46,7 @@ CHECK_INTERVAL_MS: Final = 1000
 
 @dataclass(slots=True)
 class _OldGeneration:
-    """The last generation of a group that began before the log losses at or after `since_ms`."""
+    """A group generation that must end in a rebalance, because logs have lost records since `since_ms`."""
 
     group: ClassicGroup
     id: int
@@ -91,7 +90,7 @@ class LossRebalances:
         return 0 <= (old.group.generation_id if generation is None else generation) <= old.id
 
     def end_generation(self, group: ClassicGroup, since_ms: int, has_read_lost_records: Callable[[], bool]) -> None:
-        """Schedules a rebalance for the losses from `since_ms` on, if the group needs one and would benefit from it."""
+        """Schedules a rebalance because logs have lost records since `since_ms`, if that would help the group."""
         if not (self._can_reload_offsets(group) and self._needs_rebalance(group, has_read_lost_records)):
             return
         old = self._find(group.group_id)

@@ -6,9 +6,9 @@ from 90 on, so the group has to continue at 90. `broker/metadata/losses.py` anno
 A stored offset predates a loss if its commit time does; later commits get a later time regardless of the clock. A
 background sweep stores the corrections. Until it has finished, offsets are also corrected whenever they are read.
 
-A consumer that survives the loss may commit an old position later. Its leader epoch shows that. Many clients send none,
-so a classic group may also have to rebalance (loss_rebalances.py), and the commits of its previous generation then
-count as old. All this ends a day after the loss.
+A consumer that survives the loss may commit an old position later. Such a commit is recognized by its old leader epoch.
+Many clients send no epoch, so a classic group may also have to rebalance (loss_rebalances.py). All commits from the
+generation before that rebalance then count as old positions. Incoming commits are checked for one day after the loss.
 """
 
 from __future__ import annotations
@@ -41,12 +41,16 @@ SWEEP_KEY: Final = ("move-offsets-back",)
 EXPIRY_KEY: Final = ("forget-losses",)
 RETRY_MS: Final = 1000
 OLD_POSITIONS_MAX: Final = 10_000
-"""The most pre-loss positions to remember.
+"""The maximum number of remembered consumer positions from before a log lost records.
 
-Beyond it, the oldest is forgotten. Its next commit may then be moved back too, which skips no record.
+Beyond it, the oldest entry is forgotten. The next commit for that partition may then be moved back unnecessarily, which
+can repeat records but never skips any.
 """
 POLL_INTERVAL_MS: Final = 300_000
-"""How long after a loss a commit from a non-member may come from a consumer. Later ones are taken for a tool's."""
+"""For how long after a log has lost records a commit from a non-member is assumed to come from a running consumer.
+
+Later commits from non-members are assumed to come from an admin tool.
+"""
 NO_EPOCH: Final = -1
 LATEST: Final = -1
 
@@ -73,7 +77,11 @@ class LostOffsets:
         """For each partition, the time of its last loss, and this shard's log end offset when it learned of that
         loss."""
         self._old_positions: OrderedDict[OffsetKey, int] = OrderedDict()
-        """For each offset key, the first offset beyond a loss that was committed with leader epoch 0."""
+        """For each group and partition, the first offset that was committed with leader epoch 0 beyond a truncated
+        log's end.
+
+        Some clients always send epoch 0, so only repeats of this offset are treated as positions from before the loss.
+        """
         self._is_sweeping = False
         self._is_sweep_due = False
 
@@ -241,10 +249,11 @@ class LostOffsets:
         loss: Loss,
         now_ms: int,
     ) -> bool:
-        """Whether a commit is a position among the lost records, rather than among the new ones at the same offsets.
+        """Whether a committed offset refers to lost records, rather than to new records at the same offsets.
 
-        Raises ILLEGAL_GENERATION for a transaction if either is possible, since a wrong guess would break exactly-once
-        processing."""
+        If a transactional commit could be either, raises ILLEGAL_GENERATION, because a wrong guess would break
+        exactly-once processing.
+        """
         if loss.end_offset < 0 or (offset <= loss.end_offset and offset != LATEST):
             return False
         stored = self._store.committed.get(*key)

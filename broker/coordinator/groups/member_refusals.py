@@ -1,8 +1,8 @@
 """Records the members that a group rejects because of a setting, in the node's log and in its table of refusals.
 
 Errors that clients handle by themselves, such as MEMBER_ID_REQUIRED, UNKNOWN_MEMBER_ID and NOT_COORDINATOR, are not
-recorded. Neither may a restart cause an alarm: a new process often conflicts with its predecessor, until that one's
-session has timed out. So such a conflict becomes a problem only if it lasts longer than the sessions of the group's
+recorded. A restart must not cause an alarm either, although a new process often conflicts with the old one until the
+old session has timed out. So such a conflict becomes a problem only if it lasts longer than the sessions of the group's
 members, and it is forgotten once a member with the same settings is admitted.
 """
 

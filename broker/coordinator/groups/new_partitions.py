@@ -4,11 +4,11 @@ Consumers find a new partition up to minutes after producers do. Without a commi
 `auto.offset.reset`, by default the end, and skip all records until then. Apache Kafka does that (KAFKA-20539).
 
 A group gets these commits if its members subscribe to the topic when it grows, and it has committed in that topic. A
-group that never commits would otherwise return to offset 0 at every restart. A commit of the group's own, stored or
-pending in a transaction, is never replaced.
+group that never commits would otherwise return to offset 0 at every restart. An offset that the group has committed
+itself is never replaced, even while it is pending in a transaction.
 
-The commits are written in the background. An OffsetFetch that comes earlier writes those that it asks for, so no member
-finds them missing. Two cases need more:
+The commits are written in the background. If an OffsetFetch arrives first, the commits for its partitions are written
+immediately, so no member finds them missing. Two cases need more:
 
 - The coordinator moves while the topic grows. Its successor writes the commits if it has seen the topic grow
   (topic_growth.py), and the group has not been assigned any of the new partitions.
@@ -149,8 +149,10 @@ class NewPartitionCommits:
     # ---- writing
 
     def _list_due(self, group_id: str) -> list[AddedPartitions]:
-        """Returns the new partitions in which a group may need an initial offset, skipping deleted topics and
-        offsets."""
+        """Returns the new partitions in which a group may need an initial offset.
+
+        A topic is skipped if it has since been deleted, or if the group no longer has offsets in it.
+        """
         return [
             added
             for added in self._due.get(group_id, ())

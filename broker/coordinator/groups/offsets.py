@@ -1,11 +1,10 @@
-"""The offsets of all groups of a shard: committed ones, and those that wait for the end of their transaction. Hard
-state.
+"""The offsets of all groups of a shard: committed ones, and those that wait for the end of their transaction.
 
-An offset that is committed in a transaction is pending until the transaction's marker comes. Then it becomes the
-group's offset, unless a later record has set that meanwhile. The later record is the one that comes later in the log;
-the place of the marker does not count. So compaction, which keeps only the last record of a key, cannot change the
-outcome. A tombstone removes pending offsets as well. Counterparts: OffsetMetadataManager, OffsetAndMetadata; KIP-98,
-KIP-447.
+All of this state is rebuilt from the log. An offset that is committed in a transaction is pending until the
+transaction's marker comes. Then it becomes the group's offset, unless a later record has meanwhile set the offset for
+the same partition. "Later" refers to the positions of the offset records in the log, not to the position of the marker.
+So compaction, which keeps only the last record of a key, cannot change the outcome. A tombstone removes pending offsets
+as well. Counterparts: OffsetMetadataManager, OffsetAndMetadata; KIP-98, KIP-447.
 """
 
 from __future__ import annotations
@@ -108,8 +107,9 @@ class OffsetStore:
         return list(self.open_producers.get(group_id, ()))
 
     def group_ids(self) -> Iterator[str]:
-        """Yields the groups that have offsets, committed or pending. The store may change in between, here and in
-        `keys_in`."""
+        """Yields the groups that have offsets, committed or pending. The store may be modified during the iteration, as
+        with `keys_in`.
+        """
         yield from list(self.committed.by_group)
         for group_id in list(self.open_producers):
             if group_id not in self.committed.by_group:

@@ -73,7 +73,7 @@ class GroupSettings(msgspec.Struct, frozen=True, kw_only=True):
     streams_group_size_max: int = 2**31 - 1
     new_member_join_timeout_ms: int = 5 * _MS_PER_MINUTE  # Kafka has no key for this either.
     commits_new_partitions: Callable[[], bool] = lambda: True
-    """Whether running groups get a commit at the start of the partitions that are added to their topics."""
+    """Whether to commit the start offset for running groups in partitions that are added to their topics."""
     offset_metadata_length_max: int = 4096
     offsets_retention_ms: int = 7 * 24 * 60 * _MS_PER_MINUTE
     offsets_retention_check_interval_ms: int = 600_000
@@ -81,7 +81,7 @@ class GroupSettings(msgspec.Struct, frozen=True, kw_only=True):
     offsets_load_buffer_bytes: int = 5 * 1024 * 1024
     offsets_compression: int = 0
     compatible_release: Callable[[], str | None] = _none
-    """The release of Apache Kafka that must be able to read the records; None for all that are served."""
+    """The Apache Kafka release that must be able to read the records; None if no older release needs to."""
 
     @property
     def group_value_version(self) -> int:

@@ -6,14 +6,14 @@ during a generation, all commits of that generation for that name are *stale*, a
 instead. Storing nothing would make a member with `auto.offset.reset=latest` skip records at its next rebalance. Apache
 Kafka stores stale commits as they are, and the group skips records.
 
-A rebalance ends such a generation, but only once all its deleted topics exist again: while a subscribed topic is
-unknown, kafka-go and Sarama cannot complete one, and would stop reading their other topics too. The rebalance is left
-out if the members find the new start by themselves, and would lose their positions in other topics. Then a commit's
-leader epoch says whether it is stale.
+The coordinator ends such a generation with a rebalance, but only once all its deleted topics exist again. While a
+subscribed topic is unknown, kafka-go and Sarama cannot complete a rebalance, and would stop reading their other topics
+too. The rebalance is skipped if the members find the new topic's start by themselves and a rebalance would reset their
+positions in other topics. In that case a commit's leader epoch shows whether it is stale.
 
-A member may not have committed anything before that rebalance. So when the first generation with the new topic asks for
-an offset that is missing, it gets 0. That answer is not stored, or a group that never commits would return to 0 at
-every restart.
+A member may not have committed anything before that rebalance. So OffsetFetch returns 0 for a missing offset to the
+first generation that reads the new topic. That 0 is not stored, because otherwise a group that never commits would
+return to 0 at every restart.
 
 Current versions of Java, librdkafka and franz-go find the new start by themselves. Their groups rebalance only if the
 new topic has more partitions than the old one.
@@ -55,7 +55,10 @@ if TYPE_CHECKING:
 
 TOPICS_PER_GROUP_MAX: Final = 1000
 DEFAULT_START_MS: Final = 60_000
-"""How long after a topic's deletion a missing offset is returned as 0. Limited, as monitoring takes it for a commit."""
+"""For how long after a topic's deletion OffsetFetch returns 0 for a missing offset in the recreated topic.
+
+The time is limited, because monitoring tools mistake the 0 for a real commit.
+"""
 
 FetchedTopic = OffsetFetchResponse.OffsetFetchResponseTopics
 CommittedTopic = OffsetCommitRequest.OffsetCommitRequestTopic
@@ -70,7 +73,11 @@ class _Deletions:
     last_epochs: dict[str, int] = field(default_factory=dict)
     """For each deleted topic, the last generation or group epoch in which members may have read it."""
     recent: dict[str, int | None] = field(default_factory=dict)
-    """The topics deleted within DEFAULT_START_MS, each with the first epoch that fetched the new topic's offsets."""
+    """The topics deleted within the last DEFAULT_START_MS.
+
+    Each maps to the first group epoch in which a member fetched offsets for the recreated topic, or to None if no
+    member has yet.
+    """
     has_commits: bool = False
     """Whether the group had offsets when the topic was deleted, or committed some before it was recreated."""
     has_new_partitions: bool = False
@@ -189,8 +196,10 @@ class StaleCommits:
     def withhold_partitions(self, group: ConsumerGroup, member: ConsumerMember, now_ms: int) -> Partitions:
         """Returns the partitions that a member with `group.protocol=consumer` must not be assigned yet.
 
-        This is the counterpart of the wait in `ClassicRebalancer.reload_offsets`. It begins when a member gives up a
-        deleted topic, and delays only the new topic's partitions that have a committed offset."""
+        When a member revokes partitions of a deleted topic, the recreated topic's partitions are withheld briefly, so
+        that offset resets in progress can finish. Only partitions with a committed offset are withheld.
+        `ClassicRebalancer.reload_offsets` does the same for classic groups.
+        """
         image = self._topics.image
         waits = {name: end for name, end in group.resetting_until_ms.items() if 0 < end - now_ms <= RESET_WAIT_MS}
         if any(topic_id not in image.by_id for topic_id in member.revoking):
@@ -228,8 +237,10 @@ class StaleCommits:
                         each.committed_offset = 0
 
     def replace_stale_offsets(self, group: Group | None, request: OffsetCommitRequest) -> OffsetCommitRequest:
-        """Returns the request, with each position in a deleted topic replaced by the group's offset in the new one, or
-        by 0 if it has none."""
+        """Returns the request with any stale offsets, which are positions in a deleted topic, replaced.
+
+        The replacement is the group's offset in the recreated topic, or 0 if it has none.
+        """
         stale = self._find_stale_topics(group, request.generation_id_or_member_epoch)
         if not stale:
             return request
@@ -251,7 +262,8 @@ class StaleCommits:
         """Replaces leader epoch 0 with "no epoch" in commits for a recreated topic.
 
         Sarama and kafka-go send 0 if they have no epoch. In a recreated topic that epoch ends at offset 0, so a Java
-        consumer that read the commit would return there."""
+        consumer that fetched this committed offset would assume a truncation and rewind to offset 0.
+        """
         deleted = self._topics.image.deleted_epochs
         for topic in request.topics if deleted else ():
             for each in topic.partitions if topic.name in deleted else ():

@@ -22,7 +22,8 @@ from protocol.ids import TopicPartition, Uuid
 COMMIT_WAIT_MAX_MS: Final = 30_000
 """The longest that a rebalance waits for a group's commits.
 
-Members may need their whole session timeout to reconnect, but whatever they read meanwhile is read again.
+Members may need their whole session timeout to reconnect, but a longer wait has a cost: whatever they read before the
+rebalance is read again after it.
 """
 OFFSETS_PER_CHECK_MAX: Final = 1000
 """The most start offsets that one check commits, since they are written as a single batch."""
@@ -72,8 +73,9 @@ class UncommittedPartitions:
         """Returns the records that commit the start offsets of the empty partitions among `missing`. The lookup must
         have finished.
 
-        In an empty partition, the start is also the end, so the member must be there whatever its `auto.offset.reset`.
-        In any other, the coordinator cannot know its position."""
+        In an empty partition the start offset equals the end offset, so that must be the member's position, whatever
+        its `auto.offset.reset`. In a partition with records, the coordinator cannot know the member's position.
+        """
         topic_ids, found = lookup
         starts = {} if found.cancelled() else found.result()
         partitions = [each for each in starts if missing.get(each) == topic_ids[each]]

@@ -108,7 +108,9 @@ class CommitTracker:
             self._last_offsets[entity] = offset
 
     def last_offset_of(self, saw: tuple[str, ...] | None) -> int:
-        """Returns the offset of the last record that a reply depends on. `saw` comes from its CoordinatorResult."""
+        """Returns the offset of the last record that a reply depends on. `saw` names the groups or transactional ids
+        whose state the reply shows; None means all.
+        """
         if saw is None:
             return self.next_offset - 1
         if not saw:

@@ -121,10 +121,11 @@ class CoordinatorRuntime(Generic[S]):
     ) -> None:
         """Runs an operation on the partition's shard. Its records may belong to a transaction.
 
-        `complete` is called once, when everything that the reply shows is committed, or with an error. This is
-        COORDINATOR_LOAD_IN_PROGRESS if the shard is not loaded within a moment, NOT_COORDINATOR, REQUEST_TIMED_OUT if
-        the write timeout has passed (the records may still be committed later), UNKNOWN_SERVER_ERROR, an error of the
-        append, or one that the operation has raised. `complete` must not start another operation before it returns.
+        `complete` is called once: with the reply when all state that it shows is committed, or with an error. The error
+        may come from the operation or from the append, or be NOT_COORDINATOR or UNKNOWN_SERVER_ERROR. It is
+        COORDINATOR_LOAD_IN_PROGRESS if the shard does not finish loading soon. It is REQUEST_TIMED_OUT after the write
+        timeout, and the records may then still be committed later. `complete` must not start another operation before
+        it returns.
         """
         context = self._contexts.get(partition)
         if context is None:

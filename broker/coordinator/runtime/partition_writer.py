@@ -1,9 +1,10 @@
 """The coordinators' interface to their log, which is a partition of an internal topic that this node leads.
 
-Every call has the leader epoch that it is for, and fails with NOT_LEADER_OR_FOLLOWER once the partition is in another.
-Listeners get the high watermark with the epoch in which it was reached. A follower may learn of a high watermark after
-the records of its own coordinator were truncated, and that must never confirm them (KAFKA-20634). Kafka's counterparts:
-PartitionWriter, CoordinatorPartitionWriter, CoordinatorLoaderImpl.
+Every call has the leader epoch that it is for, and fails with NOT_LEADER_OR_FOLLOWER once the partition has a different
+epoch. Listeners get the high watermark with the epoch in which it was reached. After a leader change, this broker may
+truncate its coordinator's uncommitted records and then, as a follower, see the high watermark pass their offsets. The
+epoch keeps that from being mistaken for their commit (KAFKA-20634). Kafka's counterparts: PartitionWriter,
+CoordinatorPartitionWriter, CoordinatorLoaderImpl.
 """
 
 from __future__ import annotations
@@ -47,8 +48,11 @@ class PartitionWriter(Protocol):
     def delete_records(
         self, topic_partition: TopicPartition, leader_epoch: int, offset: int, synced_offset: int
     ) -> bool:
-        """Deletes the records below `offset`, if all records below `synced_offset` are on disk, because those replace
-        them. Otherwise it starts a sync and returns False."""
+        """Deletes the records below `offset`, provided that all records below `synced_offset` are on disk.
+
+        The later records replace the deleted ones, so they must be durable first. If they are not, this starts a sync
+        and returns False.
+        """
         ...
 
     def batch_size_max(self, topic_partition: TopicPartition) -> int:

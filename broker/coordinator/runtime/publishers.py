@@ -1,8 +1,8 @@
 """Publishers that notify the coordinators of leader changes in their internal topics, and of deleted topics.
 
-Each coordinator has one publisher before that of the replicas and others after it. `ResignationPublisher` comes before:
-parked requests fail before the log can be truncated or learn anything from another leader. `ElectionPublisher` comes
-after: this broker already leads the log from which a shard is loaded. Counterpart:
+The order of the publishers matters. `ResignationPublisher` runs before the replicas get a metadata change, so that
+pending requests fail before the log can be truncated or follow another leader. `ElectionPublisher` runs after the
+replicas, so that this broker already leads the log from which a shard is loaded. Counterpart:
 BrokerMetadataPublisher.updateCoordinator.
 """
 

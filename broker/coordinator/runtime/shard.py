@@ -127,5 +127,5 @@ class CoordinatorShard(Protocol):
         ...
 
     def on_unloaded(self) -> None:
-        """Answers parked requests with NOT_COORDINATOR. The shard is not used after this."""
+        """Answers all waiting requests with NOT_COORDINATOR. The shard is not used after this."""
         ...

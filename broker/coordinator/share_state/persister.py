@@ -1,11 +1,11 @@
 """The client of the share coordinators, for the group coordinator and for the leaders of partitions.
 
 The coordinator of a key is the leader of a partition of `__share_group_state`, which the metadata names. The first call
-has that topic created. The coordinator of this node is called without a connection.
+triggers the creation of that topic. The coordinator of this node is called without a connection.
 
 Each key has one call in progress, and the others wait in their order. Writes that wait together become one write. A
-call is repeated while its coordinator is moving or loading, for `PATIENCE_S` at most. A repetition does no harm,
-because the coordinator never moves a position back for it. Counterparts: DefaultStatePersister, PersisterStateManager.
+call is repeated while its coordinator is moving or loading, for `PATIENCE_S` at most. Retries are safe, because a
+repeated write never moves the start offset back. Counterparts: DefaultStatePersister, PersisterStateManager.
 """
 
 from __future__ import annotations
@@ -166,7 +166,11 @@ class StatePersister:
             del self._queues[key]
 
     def _may_pass(self, key: SharePartitionKey, error: ErrorCode) -> bool:
-        """Whether an error is temporary. An unknown topic is if this node knows it, as the coordinator may lag."""
+        """Whether an error is temporary, so that the call should be retried.
+
+        UNKNOWN_TOPIC_OR_PARTITION counts as temporary if this node knows the partition, because the coordinator's
+        metadata may lag.
+        """
         return error in _PASSING or (error == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION and self._local.exists(key))
 
     def _coordinator_of(self, key: SharePartitionKey) -> ShareCoordinator | RemoteCoordinator | None:

@@ -1,7 +1,7 @@
-"""The share coordinator of another broker, which may run Apache Kafka.
+"""A client for the share coordinator on another broker, which may run Apache Kafka.
 
-A request has the calls of one kind for one group. Calls that come while all places on the connection are taken go into
-the next request together. Counterpart: the send thread of PersisterStateManager.
+Each request carries calls of one kind for one group. While the maximum number of requests is in flight, new calls are
+queued and later sent together. Counterpart: the send thread of PersisterStateManager.
 """
 
 from __future__ import annotations

@@ -15,8 +15,10 @@ class ShareStateSettings(NamedTuple):
     load_buffer_bytes: int = 5 * 1024 * 1024
     compression: int = 0
     records_between_prunings: int = 50_000
-    """A busy log is pruned after this many records, before its time, because a load replays all of it. Kafka has no
-    such limit."""
+    """The number of new records after which the log is pruned without waiting for the periodic pruning.
+
+    This keeps loading fast, because a load replays the whole log. Kafka has no such limit.
+    """
 
     @classmethod
     def of_node(cls, config: NodeConfig) -> ShareStateSettings:

@@ -91,7 +91,10 @@ class LogPruner:
 
     @property
     def _records_max(self) -> int:
-        """How many records trigger a sweep. It grows with the keys, so that snapshots stay a small part of the log."""
+        """The number of new records that triggers a sweep.
+
+        It grows with the number of share partitions, so that their snapshots stay a small part of the log.
+        """
         return max(self._settings.records_between_prunings, 4 * len(self._states))
 
     # ---- new snapshots, and tombstones

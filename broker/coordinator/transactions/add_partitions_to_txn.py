@@ -4,7 +4,7 @@ A partition's leader asks before a producer's first append to it in a transactio
 the partition to this broker; for older ones it only verifies. The coordinator is the leader of the
 `__transaction_state` partition that the transactional id hashes to. Each remote broker has one request in flight, and
 calls that arrive meanwhile are batched into the next. A request has one entry per transactional id. A new call replaces
-a queued one of the same or an older epoch, which the producer has given up on.
+a queued call with the same or an older producer epoch, because the producer has given up on the queued one.
 
 Without a response the error is NETWORK_EXCEPTION, which makes the producer retry. Counterpart:
 AddPartitionsToTxnManager.

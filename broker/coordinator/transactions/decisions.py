@@ -1,8 +1,8 @@
 """Decides on requests about a transaction: the result is its next state, or an error.
 
-The functions are pure. Each takes the state of a transactional id and returns the next one, or an error. NONE stands
-for a request that was fulfilled before. Producer ids come from `take_producer_id`, which sometimes has none; clients
-retry on COORDINATOR_LOAD_IN_PROGRESS.
+The functions are pure. Each takes the state of a transactional id and returns the next one, or an error. The error code
+NONE means that the request is a retry of one that has already succeeded. Producer ids come from `take_producer_id`. If
+it has none left, the error is COORDINATOR_LOAD_IN_PROGRESS, which clients retry.
 
 One rule of Kafka's is missing. Its coordinator refuses everything with CONCURRENT_TRANSACTIONS while a change is being
 replicated, even the second of two partitions that are added at the same time. Here the second change builds on the
@@ -86,9 +86,9 @@ def _may_be(transaction: Transaction, expected: ProducerIdAndEpoch) -> bool:
 
 
 def _is_next(transaction: Transaction, producer: ProducerIdAndEpoch) -> bool:
-    """Whether the producer already uses the id and epoch of its next transaction, while markers are being written.
+    """Whether the request is for the producer's next transaction, while the previous one's markers are being written.
 
-    It then has to wait. If its old id has run out of epochs, it has a new id.
+    Such a request has to wait. It has the next epoch, or a new producer id if the old id has run out of epochs.
     """
     return transaction.state.is_prepared and (producer.producer_id, producer.epoch) == identity_when_complete(
         transaction
@@ -170,9 +170,9 @@ def _end_with_bump(
 ) -> Decision:
     """Decides on an EndTxn of transaction version 2, where each end bumps the producer epoch.
 
-    A request in the current epoch means this transaction, and one in the previous epoch is a retry. The exception is if
-    an older client, which does not bump the epoch, ended the last one: that client has replaced the sender. Kafka does
-    not check this, and gives both the same epoch.
+    A request in the current epoch means this transaction, and one in the previous epoch is a retry. But it is not a
+    retry if the last transaction was ended by an older client, which does not bump the epoch. That client has replaced
+    the sender, so the sender is fenced. Kafka does not check this, and ends up with both clients in the same epoch.
     """
     if _is_next(transaction, producer):
         return ErrorCode.CONCURRENT_TRANSACTIONS

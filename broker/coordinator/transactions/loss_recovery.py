@@ -79,8 +79,9 @@ class LossRecovery:
     def _wait_for_markers(self, transaction: Transaction, commit: Commit) -> None:
         """Polls the partitions of a decided commit until each has written its marker, and then lets the id be retired.
 
-        Only the last commit of an id is stored. If a new producer could commit earlier, it would overwrite the evidence
-        that a slow partition still needs."""
+        Only the last commit of a transactional id is stored. If a new producer committed before all markers were
+        written, its commit would overwrite the stored one, which a slow partition still needs to learn the outcome.
+        """
 
         def accept(found: CheckResult) -> bool:
             if found is None or any(map(commit.covers, found)):
@@ -103,7 +104,8 @@ class LossRecovery:
     def find_outcomes(self, asked: Sequence[tuple[OpenTransaction, int | None]]) -> list[Outcome]:
         """Returns how a partition leader should end each of its open transactions.
 
-        Each comes with the leader epoch at which its partition lost records, or None if that partition lost none.
+        `asked` pairs each transaction with the leader epoch in which its partition lost records, or with None if the
+        partition lost none.
         """
         transactions = self._transactions.values()
         owners = {each.last_commit.producer_id: each for each in transactions if each.last_commit is not None}
@@ -136,8 +138,10 @@ class LossRecovery:
 def _is_commit_without_evidence(transaction: Transaction) -> bool:
     """Whether a commit is decided, but has no stored `Commit` that says which records it covers.
 
-    Apache Kafka, older releases and transaction.version 0 store none. Such a commit is completed as they would complete
-    it, since aborting the rest would split a transaction even if nothing was lost."""
+    Apache Kafka, older releases and transaction.version 0 store none. Such a commit is completed with ordinary commit
+    markers. Aborting it in the remaining partitions would leave the transaction half committed, even if no record was
+    lost.
+    """
     return transaction.state is TransactionState.PREPARE_COMMIT and transaction.last_commit is None
 
 

@@ -6,9 +6,9 @@ again after a pause, or as soon as the metadata changes, because another broker 
 gone from the metadata needs no marker. One without a leader gets its marker once it has a leader. Kafka drops such
 markers, and leaves transactions in the partition that never end.
 
-A partition may refuse a marker because it knows a later epoch. If the marker was sent in an earlier epoch of this
-coordinator it is sent again. Otherwise the transaction stays as it is until the coordinator is loaded again, as in
-Kafka.
+A partition may refuse a marker because it knows a later epoch. If this coordinator's epoch has risen since it sent the
+marker, the marker is sent again. Otherwise the transaction stays incomplete until the coordinator is loaded again, as
+in Kafka.
 
 The number of waiting markers has no limit of its own, because each transactional id has at most one transaction.
 Counterpart: TransactionMarkerChannelManager, TransactionMarkerRequestCompletionHandler.

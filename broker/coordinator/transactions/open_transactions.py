@@ -1,8 +1,9 @@
-"""Ends the transactions that a loss has left open in the partitions that this broker leads.
+"""Ends the transactions that remain open in this broker's partitions because a log has lost records.
 
-A partition may have lost a marker, or a coordinator its record of the transaction. A log knows no transactional ids, so
-the leader asks all coordinators (loss_recovery.py). Only the replies of all shards show that none knows a producer.
-This publisher comes after the coordinators' elections.
+A partition may have lost a marker, or a coordinator may have lost its record of the transaction. A partition's log has
+producer ids but no transactional ids, so its leader cannot tell which coordinator is responsible, and asks all of them
+(loss_recovery.py). A producer counts as unknown only once every shard has replied. This metadata publisher runs after
+the coordinators' elections.
 """
 
 from __future__ import annotations

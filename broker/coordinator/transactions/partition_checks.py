@@ -1,12 +1,13 @@
-"""Lets a coordinator sync a transaction's partitions, and find where its records begin in them.
+"""Lets the transaction coordinator sync a transaction's partitions to disk, and find its first offset in each.
 
-Where no second replica protects a transaction, the disk does. The order of the syncs makes it whole or absent after a
-power failure: records and offsets, the decision, the markers, the completion. The flusher combines the syncs of
-concurrent transactions. A step is skipped only if a leader's recovery point shows that its sync has happened. Settings
-are no evidence: they differ between nodes, and may change during a transaction.
+Without replication, only syncs protect a transaction from a power failure. To keep it atomic, these are synced in
+order: its records and offsets, the commit decision, the markers, and the completion record. The flusher combines the
+syncs of concurrent transactions.
 
-The first step always takes a round trip to the leaders, because the coordinator sees neither the transaction's last
-writes nor the settings that each leader had for them. With one replica, adding partitions waits for a sync too.
+A step is skipped only if the leader's recovery point shows that the data is already synced. The flush settings are not
+trusted for this, because they differ between nodes and may change during a transaction. The first step always needs a
+round trip to the leaders, because the coordinator sees neither the transaction's last writes nor the settings under
+which each leader wrote them. With a single replica, adding partitions to a transaction also waits for a sync.
 """
 
 from __future__ import annotations

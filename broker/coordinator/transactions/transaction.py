@@ -69,9 +69,10 @@ class ProducerIdAndEpoch(msgspec.Struct, frozen=True):
 class Transaction(msgspec.Struct, frozen=True, kw_only=True):
     """The immutable state of one transactional id.
 
-    `last_epoch` is the previous epoch if its producer may retry the request that bumped it (KIP-360), else -1. The log
-    keeps it from transaction.version 1 on. `next_producer_id` is the id that the producer gets when the transaction
-    completes, if its current id has run out of epochs.
+    `last_epoch` is the producer's previous epoch, kept so that the producer can retry the request that bumped the epoch
+    (KIP-360). It is -1 if no such retry is allowed. It is written to the log from transaction.version 1 on.
+    `next_producer_id` is the id that the producer gets when the transaction completes, if its current id has run out of
+    epochs.
     """
 
     transactional_id: str
@@ -203,8 +204,10 @@ def prepare_end(
 
 
 def fence_producer(transaction: Transaction) -> Transaction:
-    """Returns the transaction in an epoch that no producer has, to be aborted at once. This is for versions whose
-    aborts do not bump the epoch themselves."""
+    """Returns the transaction with its epoch bumped, which fences the producer. The caller must then abort it.
+
+    This is for transaction versions before 2, in which an abort does not bump the epoch by itself.
+    """
     epoch = min(transaction.epoch + 1, EPOCH_MAX)
     return msgspec.structs.replace(transaction, epoch=epoch, last_epoch=NO_PRODUCER_EPOCH)
 
@@ -212,7 +215,7 @@ def fence_producer(transaction: Transaction) -> Transaction:
 def complete_end(transaction: Transaction, now_ms: int) -> Transaction:
     """Returns the transaction as completed, once all its markers are written.
 
-    `last_epoch` stays the one that the client knew, even if the producer id changes.
+    `last_epoch` is left unchanged, even if the producer id changes.
     """
     assert transaction.state.is_prepared
     is_commit = transaction.state is TransactionState.PREPARE_COMMIT

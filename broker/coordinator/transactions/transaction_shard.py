@@ -145,8 +145,10 @@ class TransactionShard:
         self._counters = counters
         self._refusals = refusals
         self._announced: dict[int, tuple[object, Transaction]] = {}
-        """The transactions behind the last operation's records, by `id()` of the value, so replay need not rebuild
-        them.
+        """A cache of the Transaction objects from which the last operation built its records, so replay need not
+        rebuild them.
+
+        The key is the `id()` of the record's value.
         """
 
     # ---- replay
@@ -240,7 +242,11 @@ class TransactionShard:
         return CoordinatorResult(None, self._records(*changed), saw=(), is_atomic=False, on_done=on_done)
 
     def _is_busy(self, transactional_id: str) -> bool:
-        """Whether the id has to wait for the recovery, or for the sync of its last completion."""
+        """Whether requests for this transactional id must wait.
+
+        They wait during recovery from a data loss, and while the completion of the id's last transaction is being
+        synced.
+        """
         pending = self.completing.get(transactional_id)
         is_syncing = pending is not None and pending.is_synced and not pending.remaining
         return is_syncing or self.recovery.is_pending(transactional_id)
@@ -552,8 +558,9 @@ class TransactionShard:
 def _reply_from_memory(transactional_id: str, reply: T, errors: Iterable[ErrorCode]) -> CoordinatorResult[T]:
     """Builds the result for a reply that writes no record, confirming leadership first if it has a fatal error.
 
-    A coordinator whose disk hangs, or that is cut off, does not hear of its successor. A producer's partitions are
-    added there, while it still sends EndTxn here. Kafka then responds with an error that stops the application.
+    A coordinator whose disk hangs, or that is cut off from the network, does not learn that it has been replaced. A
+    producer's partitions are then added at the new coordinator, while the producer still sends EndTxn to the old one.
+    Kafka's old coordinator responds with a fatal error, which stops the application.
     """
     return CoordinatorResult(reply, saw=(transactional_id,), checks_leadership=not _NOT_FATAL.issuperset(errors))
 

@@ -57,6 +57,7 @@ class Verifier(Protocol):
         asks_again: bool = False,
     ) -> Verifying:
         """Verifies a transaction in the given partitions. Returns a value if no request is needed, else a coroutine.
-        `sequences` has the first sequence number to be appended to each partition. If it `asks_again`, it does so for a
-        short while when the transaction before this one is not completed yet."""
+        `sequences` has the first sequence number to be appended to each partition. With `asks_again`, the verification
+        is retried for a short while if the producer's previous transaction is not complete yet.
+        """
         ...

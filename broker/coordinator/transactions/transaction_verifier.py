@@ -1,8 +1,9 @@
 """Verifies, before records are appended in a transaction, that the transaction is open (KIP-890).
 
-A log knows of a transaction once it has some of its records. Before the first of them the transaction's coordinator is
-asked. The log gives a guard for that time, which comes back with the append. If the transaction ends meanwhile, the
-guard is no longer valid. So records never follow their transaction's marker, which would leave a hanging transaction.
+A log knows of a transaction once it has some of its records. So before the first append, the leader asks the
+transaction coordinator. Before it asks, it gets a token (a guard) from the log, and it must present that guard with the
+append. If the transaction ends meanwhile, the guard becomes invalid. So records never follow their transaction's
+marker, which would leave a hanging transaction.
 
 Counterpart: ReplicaManager.maybeSendPartitionsToTransactionCoordinator and handleProduceAppend.
 """

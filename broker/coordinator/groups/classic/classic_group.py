@@ -68,9 +68,10 @@ class ClassicGroup:
     previous_state: GroupState = GroupState.DEAD
     generation_id: int = 0
     member_epochs: dict[str, int] = field(default_factory=dict)
-    """The generation that each member knows after a downgrade from a consumer group, until the next rebalance.
+    """The generation that each member last received, after a downgrade from a consumer group.
 
-    It may be older than the group's. Kafka rejects it, and the member loses its partitions and its open transaction.
+    A member's generation may be older than the group's, and is accepted until the next rebalance. Kafka rejects it, so
+    there the member loses its partitions and its open transaction.
     """
     protocol_type: str | None = None
     protocol_name: str | None = None
@@ -90,20 +91,24 @@ class ClassicGroup:
     assigned_generation: int = -1
     """The generation whose assignment was last appended to the log, whether or not it is committed yet."""
     subscribed_topics: frozenset[str] | None = None
-    """The topics that members use. None if they are not known: the members are no consumers, or the metadata of
-    one of them cannot be read."""
+    """The topics that the members subscribe to.
+
+    It is None if they are unknown, because the members are not consumers or a member's metadata cannot be parsed.
+    """
     checked_sizes: dict[str, int] = field(default_factory=dict)
     """For each subscribed topic, the partition count that is known to need no rebalance (growth_rebalances.py)."""
     may_lack_leader: bool = False
-    """Whether the leader of this generation may not know that it leads, so that nobody watches for new partitions."""
+    """Whether the group's leader may not know that it is the leader, in which case no member watches for new
+    partitions.
+    """
     has_new_member: bool = False
     """Whether a member has joined since the initial rebalance was last delayed."""
     awaits_resets: bool = False
     """Whether this join phase continues after the last join, until the members' offset resets have ended."""
     outdated_reason: str | None = None
-    """Why the current assignment is outdated, if it is.
+    """Why the current assignment is outdated, as found when a static member rejoined; None if it is not.
 
-    The rebalance begins once the new id of the returning static member is committed.
+    The rebalance begins once that member's new id is committed to the log.
     """
     last_rebalance: tuple[int, str] | None = None
     """The time and reason of the last rebalance on this coordinator, for diagnostics."""
@@ -177,8 +182,8 @@ class ClassicGroup:
     def is_rebalance_due(self) -> bool:
         """Whether the group needs a rebalance, because it was stored by a downgrade that left partitions unassigned.
 
-        The record has no field for that, so it lacks its timestamp instead. Kafka records a stable group, and after a
-        failover those partitions have no consumer until the next member joins or leaves.
+        The group's record has no field for this, so a missing state timestamp marks it. Kafka stores the group as
+        stable, so after a failover those partitions have no consumer until the next member joins or leaves.
         """
         return self.state is GroupState.STABLE and self.is_consumer_group and self.current_state_timestamp_ms is None
 
@@ -194,7 +199,7 @@ class ClassicGroup:
         return self.leader_id == member_id
 
     def is_subscribed_to(self, topic: str) -> bool:
-        """Whether members may use the topic. Consumers whose topics are not known may use any."""
+        """Whether the members may be reading the topic. True for consumers whose subscriptions are unknown."""
         if self.subscribed_topics is None:
             return self.is_consumer_group
         return topic in self.subscribed_topics
@@ -212,7 +217,9 @@ class ClassicGroup:
 
     def retained_since_ms(self, commit_timestamp_ms: int) -> int:
         """Returns when an offset's retention time began: at its commit, or when the group became empty if that was
-        later. Kafka uses only the latter, and deletes the fresh commits of consumers that have moved to `assign`."""
+        later. Kafka uses only the time when the group became empty, and so deletes recent commits of consumers that
+        have switched to `assign`.
+        """
         if self.is_empty and self.protocol_type is not None and self.current_state_timestamp_ms is not None:
             return max(commit_timestamp_ms, self.current_state_timestamp_ms)
         return commit_timestamp_ms
@@ -259,8 +266,11 @@ class ClassicGroup:
             raise ApiError(ErrorCode.REBALANCE_IN_PROGRESS)
 
     def check_commit_in_transaction(self, member: MemberIdentity, partitions: Iterable[TopicPartition]) -> None:
-        """Requests before version 3 cannot carry a member id, so a request without one is accepted. A rebalance does
-        not matter: a generation's transactions may commit until the next generation begins."""
+        """Checks that the sender may commit offsets in a transaction. Raises ApiError if not.
+
+        A request without a member id is accepted, because versions before 3 cannot carry one. A rebalance in progress
+        is no obstacle: a generation's transactions may commit until the next generation begins.
+        """
         is_member = member.epoch >= 0 or bool(member.member_id) or member.group_instance_id is not None
         if is_member and not (member.epoch < 0 and self.is_empty):
             self._check_identity(member)
@@ -290,7 +300,9 @@ class ClassicGroup:
     # ---- protocols
 
     def supports(self, protocol_type: str, protocol_names: Iterable[str]) -> bool:
-        """Whether a member with these protocols may join. All present members must support one of them, too."""
+        """Whether a member with these protocols may join. At least one of its protocols must be supported by all
+        current members.
+        """
         if self.is_empty:
             return bool(protocol_type) and any(True for _ in protocol_names)
         return self.protocol_type == protocol_type and any(map(self._is_common, protocol_names))
@@ -449,7 +461,7 @@ class ClassicGroup:
         )
 
     def respond_to_join(self, member: ClassicMember, response: JoinGroupResponse) -> bool:
-        """Answers a parked JoinGroup. Returns False if there is none."""
+        """Sends the response to a member's waiting JoinGroup request. Returns False if it has none."""
         reply = member.awaiting_join
         if reply is None:
             return False
@@ -458,7 +470,7 @@ class ClassicGroup:
         return True
 
     def fail_pending_requests(self, error: ErrorCode) -> None:
-        """Answers all parked requests with an error."""
+        """Fails all waiting JoinGroup and SyncGroup requests of the group with `error`."""
         self.fail_waiting_joins(error)
         for member in self.members.values():
             self.respond_to_join(member, JoinGroupResponse(error_code=error, member_id=member.member_id))

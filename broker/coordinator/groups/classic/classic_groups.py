@@ -108,7 +108,7 @@ class ClassicGroups:
             self.rebalances.prepare_rebalance(group, "it has more members than group.max.size allows by now", now_ms)
 
     def on_unloaded(self) -> None:
-        """Answers all parked requests with NOT_COORDINATOR."""
+        """Answers all waiting requests with NOT_COORDINATOR."""
         for group in self.groups.values():
             group.transition_to(GroupState.DEAD, 0)
             group.fail_pending_requests(ErrorCode.NOT_COORDINATOR)

@@ -1,12 +1,13 @@
 """Rebalances a stable classic group of consumers if its leader does not assign the new partitions of its topics.
 
-In the classic protocol, the group's leader has to notice new partitions. But a static leader that returns with an old
-JoinGroup version is not told that it leads (KAFKA-13435), nor is any member after a downgrade, and some clients never
-look. In Apache Kafka those partitions then stay unread.
+In the classic protocol, the group's leader has to notice new partitions. That can fail in three ways. A static leader
+that rejoins with an old JoinGroup version is not told that it is the leader (KAFKA-13435). After a downgrade from a
+consumer group, no member is told so. And some clients never check for new partitions. In Apache Kafka those partitions
+then stay unread.
 
-A leader that knows its role has time to refresh its metadata first. An earlier rebalance would often be wasted, because
-it would assign from its cached metadata. Each new partition causes at most one rebalance on a coordinator, so an
-assignor that leaves partitions out on purpose cannot cause a loop.
+If the leader knows its role, the coordinator first gives it time to refresh its metadata. An earlier rebalance would
+often be wasted, because the leader would assign from its cached metadata. Each new partition causes at most one
+rebalance on a coordinator, so an assignor that leaves partitions out on purpose cannot cause a loop.
 """
 
 from __future__ import annotations
@@ -158,11 +159,11 @@ class GrowthRebalances:
     def _protect_positions(
         self, wait: _Wait, assigned: Mapping[str, set[int]], now_ms: int
     ) -> CoordinatorResult[None] | None:
-        """Keeps a rebalance from resetting positions: commits the start of empty partitions, or waits for commits.
+        """Delays a rebalance that would reset the members' positions in partitions without a committed offset.
 
-        Returns None once the group may rebalance.
-
-        A group that has never committed gets no offsets, because it would return to them at every restart.
+        It commits the start offset of such partitions if they are empty, and waits for the group's own commits in the
+        others. Returns None once the group may rebalance. A group that has never committed gets no offsets, because it
+        would rewind to them at every restart.
         """
         group, uncommitted = wait.group, self._uncommitted
         if group.protocol_name == COOPERATIVE_ASSIGNOR or not uncommitted.has_commits(group.group_id):

@@ -1,11 +1,12 @@
-"""A member of a classic group: its identity, its protocols, and its parked requests.
+"""A member of a classic group: its identity, its protocols, and its waiting requests.
 
 The fields of GroupMetadataValue are persistent; `awaiting_join`, `awaiting_sync` and `is_new` are soft state.
 Counterpart: ClassicGroupMember.
 
 Of the metadata that consumers send to one another, the coordinator reads only the subscribed topics and the assigned
 and owned partitions: offsets of topics in use neither expire nor can be deleted, and every partition needs an owner.
-Every version begins with version 0, so only that is read where it is enough. Counterpart: ConsumerProtocol.
+All versions of that metadata begin with the fields of version 0, so only those fields are parsed where they are enough.
+Counterpart: ConsumerProtocol.
 """
 
 from __future__ import annotations

@@ -111,8 +111,8 @@ class Membership:
     ) -> CoordinatorResult[None]:
         """Creates a group for its first JoinGroup.
 
-        As in Kafka, the group exists once its first record is written, even if this member is rejected. `replaced` are
-        the tombstones of a group of another type that it replaces.
+        As in Kafka, the group exists once its first record is written, even if this member is rejected. If an empty
+        group of another type has the same id, `replaced` holds the tombstones that delete it.
         """
         group = ClassicGroup(request.group_id, now_ms)
         self._groups[request.group_id] = group
@@ -192,8 +192,10 @@ class Membership:
     ) -> CoordinatorResult[None]:
         """Starts or continues a rebalance for a member that has just been given an id.
 
-        If the log has a static member under its old id, the new one is stored before the member learns it. Otherwise a
-        coordinator that took over before the end of the rebalance would fence the member, as Kafka does."""
+        If the log has this static member under an old id, the new id is written to the log before it is sent to the
+        member. Otherwise a coordinator that took over before the end of the rebalance would fence the member, as Kafka
+        does.
+        """
         record = renaming_record(group, member, self._settings.group_value_version)
         if record is None:
             return self._rebalances.prepare_or_complete_join(group, reason, now_ms)
@@ -461,7 +463,8 @@ def _is_compatible(group: ClassicGroup, sender: ClassicMember | None, request: J
 def _when_committed(group: ClassicGroup, reply: Callable[[ErrorCode], None]) -> CoordinatorResult[None]:
     """Replies once the group's current generation is committed to the log, whereas Kafka replies at once.
 
-    After a failover it may not be yet. If this coordinator failed too, the next could reuse the generation number.
+    Just after a failover, the generation may still be uncommitted. If this coordinator then failed too, the next
+    coordinator could reuse the generation number.
     """
     return CoordinatorResult(None, saw=(group.group_id,), on_done=lambda error, _: reply(append_error(error)))
 

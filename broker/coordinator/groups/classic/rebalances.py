@@ -93,7 +93,7 @@ class ClassicRebalancer:
         return self._complete_join_if_all_joined(group, now_ms)
 
     def drop(self, group: ClassicGroup, member: ClassicMember) -> None:
-        """Removes a member. Its parked requests are answered with UNKNOWN_MEMBER_ID, so that it may join again."""
+        """Removes a member. Its waiting requests are answered with UNKNOWN_MEMBER_ID, so that it may join again."""
         group.respond_to_join(member, JoinGroupResponse(error_code=ErrorCode.UNKNOWN_MEMBER_ID, member_id=""))
         group.respond_to_sync(member, SyncGroupResponse(error_code=ErrorCode.UNKNOWN_MEMBER_ID))
         group.remove(member.member_id)
@@ -128,9 +128,10 @@ class ClassicRebalancer:
     def reload_offsets(self, group: ClassicGroup, reason: str, now_ms: int) -> CoordinatorResult[None]:
         """Starts a rebalance so that members with invalid positions read the committed offsets again.
 
-        They may be resetting those positions just now. librdkafka repeats a reset that a rebalance has interrupted, and
-        would skip to the end if it had its partitions back by then. So the join phase outlasts the resets, unless a
-        partition has no committed offset: it would start at the end, and miss the records of that time.
+        The members may be in the middle of an offset reset. librdkafka retries a reset that a rebalance has
+        interrupted, and if it already has its partitions back, it skips to the end of the log. So the join phase is
+        extended until the resets are over. It is not extended if a partition has no committed offset, because that
+        partition starts at the log's end and would miss the records produced during the wait.
         """
         group.awaits_resets = True
         return self.prepare_rebalance(group, reason, now_ms)

@@ -4,8 +4,8 @@ Only consumers' topics and partitions are compared. The rest of a subscription c
 partitions, the generation, and the user data of sticky assignors and of Kafka Streams. Metadata that cannot be read
 proves nothing, and causes no rebalance.
 
-Apache Kafka compares only the protocol's name (KAFKA-12759), so a topic that a new release of the consumer adds, or a
-partition that was added while the group's leader was away, gets no reader.
+Apache Kafka compares only the protocol's name (KAFKA-12759), so there nobody reads a topic that the restarted consumer
+newly subscribes to, or a partition that was added while the group's leader was down.
 """
 
 from __future__ import annotations

@@ -33,7 +33,7 @@ class WaitingJoins:
     def add(
         self, group: ClassicGroup, request: JoinGroupRequest, reply: JoinReply, join_again: TimedOperation, now_ms: int
     ) -> CoordinatorResult[None]:
-        """Parks a request, or answers it with a retriable error if waiting would not help."""
+        """Delays a JoinGroup request, or answers it with a retriable error if waiting would not help."""
         is_joining = group.state is GroupState.PREPARING_REBALANCE
         # A static member that has missed one rebalance would stall the next one too.
         if (group.has_asked_for_protocols and not is_joining) or len(group.waiting_joins) >= WAITING_PER_GROUP_MAX:

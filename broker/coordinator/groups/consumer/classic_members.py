@@ -76,7 +76,8 @@ class ClassicMembers:
         """Checks that a JoinGroup shares a protocol with all other classic members, as a downgrade needs. Raises
         ApiError.
 
-        The error is retriable if that depends on protocols that are not known. Those members are told to rejoin.
+        If the answer depends on members whose protocols are not all known, the error is retriable, and those members
+        are told to rejoin so that they send their protocols.
         """
         names = [each.name for each in request.protocols]
         if any(group.classic_protocols.get(name, 0) == group.classic_count for name in names):
@@ -146,9 +147,10 @@ class ClassicMembers:
     def _downgrade(
         self, group: ConsumerGroup, change: MemberUpdate, others: list[ConsumerMember], reply: JoinReply, now_ms: int
     ) -> CoordinatorResult[None]:
-        """Converts the group to a classic one, because its last new-protocol member has returned as a classic member.
+        """Converts the group to a classic group, when its last consumer-protocol member rejoins with the classic
+        protocol.
 
-        That member is static. If all members have their target assignment, the group needs no rebalance.
+        Only a static member can do that. If all members already have their target assignment, no rebalance is needed.
         """
         assert change.present is not None
         is_stable = not (change.has_new_topics or change.has_new_pattern or self._is_assignment_stale(group)) and all(
@@ -231,8 +233,11 @@ class ClassicMembers:
         return CoordinatorResult(HeartbeatResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS), saw=())
 
     def _needs_assignment(self, group: ConsumerGroup) -> bool:
-        """Whether a new assignment is due and no member of the new protocol will trigger it with a heartbeat. Kafka
-        leaves such partitions unassigned until a member joins."""
+        """Whether a new assignment is due in a group that has only classic members.
+
+        Normally a consumer-protocol heartbeat triggers the assignment. Without one, Kafka leaves new partitions
+        unassigned until a member joins.
+        """
         return group.classic_count == len(group.members) and self._is_assignment_stale(group)
 
     def _is_assignment_stale(self, group: ConsumerGroup) -> bool:

@@ -61,9 +61,9 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         self.has_partition_metadata = False
         """Whether the log has a partition metadata record for this group, as Apache Kafka before 4.1 wrote."""
         self.resetting_until_ms: dict[str, int] = {}
-        """For each deleted topic, until when members may be resetting their positions (stale_commits.py).
+        """For each deleted topic, the time until which members may still be resetting their offsets in it.
 
-        Not stored.
+        It is kept only in memory. See stale_commits.py.
         """
 
     # ---- records
@@ -154,8 +154,10 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         return member.topics | self.patterns.get(member.pattern, NOT_RESOLVED).topics
 
     def has_all_protocols(self, member: ConsumerMember) -> bool:
-        """Whether all protocols of a classic member are known. If its classic group was loaded from the log before the
-        upgrade, it may have only the one that this group had chosen."""
+        """Whether all protocols of a classic member are known. The log of a classic group stores only the protocol that
+        the group chose. So if the group was loaded from the log and then upgraded, the member's other protocols may be
+        unknown.
+        """
         return len(member.classic_protocol_names) != 1 or member.member_id in self.with_all_protocols
 
     def preferred_assignor(self, default: str) -> str:
@@ -202,8 +204,8 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
     def described(self) -> DescribeGroupsResponse.DescribedGroup | None:
         """Returns the group's DescribeGroups entry if the consumer protocol is disabled, otherwise None.
 
-        Kafka describes a consumer group only through ConsumerGroupDescribe, so tools would show no group without that
-        API.
+        Kafka describes a consumer group only through ConsumerGroupDescribe, so tools would not show the group at all
+        while that API is disabled.
         """
         if self._settings.serves_consumer_protocol():
             return None

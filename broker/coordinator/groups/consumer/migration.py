@@ -1,11 +1,12 @@
 """Migrates a group online from the classic protocol to the consumer protocol, or back.
 
-    upgrade     A member of the new protocol joins a classic group of consumers. These stay, and go on with their own
-                requests (classic_members.py). They are moved one after the other by a restart with another setting.
-    downgrade   The last member of the new protocol has left, and others are there.
+    upgrade     A member of the new protocol joins a classic group of consumers. The classic members stay, and keep
+                their protocol (classic_members.py) until each is restarted with `group.protocol=consumer`.
+    downgrade   The last member of the new protocol has left, and classic members remain.
 
-Either one is a single batch of records: the tombstones of the one group, and the other. group.consumer.migration.policy
-allows them. Counterparts: fromClassicGroup of ConsumerGroup, fromConsumerGroup of ClassicGroup.
+Each migration is a single batch: the tombstones of the old group, and the records of the new group.
+group.consumer.migration.policy decides which directions are allowed. Counterparts: fromClassicGroup of ConsumerGroup,
+fromConsumerGroup of ClassicGroup.
 """
 
 from __future__ import annotations
@@ -87,8 +88,9 @@ def upgrade_group(
 def _is_complete(group: ConsumerGroup, topics: TopicMetadataCache) -> bool:
     """Whether each subscribed partition is assigned to a member that subscribes to it.
 
-    Kafka assumes so. But a static member that changes its protocol begins no epoch, so a partition that was added
-    shortly before would stay unread."""
+    Kafka assumes this without checking. But the group epoch is not bumped when a static member switches protocol, so a
+    partition that was added shortly before the switch would stay unassigned.
+    """
     read: dict[Uuid, set[int]] = {}
     for member in group.members.values():
         for topic_id, partitions in member.assigned.items():

@@ -154,8 +154,9 @@ def target_assignment(
 ) -> dict[str, Partitions]:
     """Computes the target assignment of every member, using `updated` in place of that member's old state.
 
-    The assignor sees the newest member first; Kafka has the order of a hash table. `uniform` gives spare partitions to
-    the last ones. In a rolling restart the oldest members leave next, so successors need not wait for a revocation.
+    Members are passed to the assignor newest first, whereas Kafka uses hash table order. The `uniform` assignor
+    therefore gives leftover partitions to the oldest members. In a rolling restart those members leave next, so their
+    partitions become free without a revocation.
     """
     members = dict(group.members)
     previous_id = None if updated.instance_id is None else group.static_members.get(updated.instance_id)

@@ -39,9 +39,9 @@ def reconcile(
 ) -> ConsumerMember:
     """Moves a member one step towards its target assignment. Returns it unchanged if it has to wait.
 
-    `subscribed` returns the ids of its topics. Nothing else is assigned, even if the target assignment is older than
-    the subscription. `owners` has the member that has each partition. It waits for `withheld` partitions as for
-    those of other members.
+    `subscribed` returns the ids of the member's subscribed topics. Partitions of other topics are never assigned, even
+    if an outdated target assignment has them. `owners` maps each partition to its current owner. `withheld` partitions
+    are not assigned yet, as if another member still owned them.
     """
     match member.state:
         case MemberState.STABLE if member.epoch == target.epoch:

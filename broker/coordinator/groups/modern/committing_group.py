@@ -90,8 +90,8 @@ class CommittingGroup(GroupWithEpochs[E, T]):
     def _check_epoch_of_commit(self, member: E, epoch: int, partitions: Iterable[TopicPartition]) -> None:
         """Raises ApiError if a commit's member epoch is stale.
 
-        An older epoch is accepted for partitions that the member has owned since then, as it may not know its new one
-        yet.
+        An older epoch is accepted for partitions that the member has owned ever since that epoch, because the member
+        may not have received its new epoch yet.
         """
         if epoch == member.epoch:
             return

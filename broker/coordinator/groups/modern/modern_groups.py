@@ -92,8 +92,10 @@ class ModernGroups(Generic[G, D]):
             self._replay_other(group, key, value)
 
     def _member(self, group: G, member_id: str) -> Any:
-        """Returns a member, or a blank one if it is unknown: after compaction, its two records may come in any
-        order."""
+        """Returns a member, or a blank one if it is unknown.
+
+        A member has a metadata record and an assignment record, and after compaction either may be replayed first.
+        """
         return group.members.get(member_id) or self.records.member_class(member_id=member_id)
 
     def forget(self, group_id: str) -> None:

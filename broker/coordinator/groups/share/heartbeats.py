@@ -1,7 +1,7 @@
-"""ShareGroupHeartbeat: members join, stay and leave. Nothing here changes a group; the records do.
+"""ShareGroupHeartbeat: members join, stay and leave. This module only produces records, which change a group on replay.
 
-The group begins a new epoch when subscriptions or topics change, and when further partitions have got their state.
-Counterpart: shareGroupHeartbeat of GroupMetadataManager.
+The group epoch is bumped when subscriptions or topics change, and when the share state of more partitions has been
+initialized. Counterpart: shareGroupHeartbeat of GroupMetadataManager.
 """
 
 from __future__ import annotations
@@ -30,8 +30,11 @@ from protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest, 
 logger = logging.getLogger(__name__)
 
 SHORT_INTERVAL_MS: Final = 500
-"""The heartbeat interval of a member that waits for its first partitions; with Kafka it idles for a full interval. It
-is no shorter because a Kafka test expects a member to have no session right after its first poll."""
+"""The heartbeat interval for a member that is waiting for its first partitions.
+
+Kafka uses the normal interval, during which the member is idle. The value cannot be lower, because one of Kafka's tests
+expects that a member has no share session right after its first poll.
+"""
 SHORT_INTERVALS_FOR_MS: Final = 3000
 """How long members get the short heartbeat interval while the share coordinator initializes their partitions."""
 

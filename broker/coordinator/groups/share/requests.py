@@ -1,8 +1,8 @@
 """Routes share group requests from the handlers to the shard and to the share coordinator.
 
-A change of the state of partitions takes a step on the shard, calls to the share coordinator, and another step. One
-group has one such change in progress, so a deletion never overtakes an initialization. No heartbeat waits for it.
-Counterpart: the share half of GroupCoordinatorService.
+Changing the share state of partitions takes three steps: the shard records the intention, the share coordinator is
+called, and the shard records the result. Each group runs one such change at a time, so a deletion never overtakes an
+initialization. Heartbeats do not wait for these changes. Counterpart: the share half of GroupCoordinatorService.
 """
 
 from __future__ import annotations
@@ -93,8 +93,9 @@ class ShareRequests:
     async def _initialize(self, group_id: str) -> None:
         """Initializes the share state of partitions that have none. After a failure, the next heartbeat retries.
 
-        The two coordinators write different logs, and a power failure may cut either short. So a state that exists is
-        kept even if the group does not know it, and a state that the group knows is looked for after a load.
+        The group coordinator and the share coordinator write different logs, and a power failure may truncate either.
+        So existing share state is kept even if the group has no record of it. And after a shard is loaded, this also
+        verifies that the share state which the group has recorded really exists.
         """
         try:
             async with self._lock(group_id):

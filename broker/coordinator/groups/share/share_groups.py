@@ -111,7 +111,8 @@ class ShareGroups(ModernGroups[ShareGroup, DescribedGroup]):
     def initialize_added_partitions(self, delay_ms: int = 0) -> None:
         """Initializes share state for partitions added to known topics, even in groups without members.
 
-        Kafka waits for a heartbeat. Until then their records are in no lag, so no autoscaler would start a worker.
+        Kafka waits for a heartbeat. Until then, records in the new partitions do not count as lag, so an autoscaler
+        would never start a worker for them.
         """
 
         def check(now_ms: int) -> CoordinatorResult[None]:

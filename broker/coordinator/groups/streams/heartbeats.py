@@ -242,8 +242,8 @@ def _reason(group: StreamsGroup, step: _MemberUpdate) -> str | None:
 def _may_have_missed(request: Request, step: _MemberUpdate, reported: Tasks | None) -> bool:
     """Whether a member may have missed the response with its tasks, so that they must be sent again.
 
-    Kafka sends them only once, so the member would keep its old ones. Reporting the right tasks proves nothing: the
-    member may still be about to take an old one.
+    Kafka sends an assignment only once, so a member that misses it keeps its old tasks. Even a member that reports the
+    right tasks may have missed it, and may still be starting a task from its old assignment.
     """
     _, before, member = step
     if reported is None or request.member_epoch > member.previous_epoch:

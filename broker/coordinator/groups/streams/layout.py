@@ -5,10 +5,10 @@
     copartition group   Topics that are joined must have equally many partitions. Repartition topics among them adapt.
     changelog topic     It has a partition for each task of its subtopology.
 
-The numbers are Apache Kafka's wherever it finds some, because either program has to accept the topics that the other
-has created. Kafka sizes a join of repartition topics by all repartition topics with a given number, even those that the
-join does not read. If those differ from each other or from the existing topics, it fails; here the join's own topics
-decide then, as with the classic protocol.
+Whenever Apache Kafka can compute the partition counts, this module computes the same ones, because each must accept the
+topics that the other has created. To size a join of repartition topics, Kafka considers all repartition topics with an
+explicit partition count, even those that the join does not read. It fails if their counts differ from each other or
+from the existing topics. In that case this module considers only the join's own topics, as the classic protocol does.
 
 Pure. Counterparts: InternalTopicManager, RepartitionTopics, CopartitionedTopicsEnforcer, ChangelogTopics.
 """
@@ -65,7 +65,8 @@ def layout_of(topology: Topology, existing: Mapping[str, int]) -> TopologyLayout
 def _layout(topology: Topology, existing: Mapping[str, int], *, joins_follow_others: bool) -> TopologyLayout:
     """Computes a topology's layout, or raises `_MismatchError`.
 
-    With `joins_follow_others`, repartition topics with a fixed size also determine joins that do not read them.
+    With `joins_follow_others`, a join's partition count depends on all repartition topics with an explicit count, as in
+    Kafka. Otherwise it depends only on the topics that the join reads.
     """
     subtopologies = topology.subtopologies.values()
     repartitioned = [topic for each in subtopologies for topic in each.repartition_source_topics]

@@ -1,8 +1,9 @@
 """The next epoch of a streams group, and the target assignment for it.
 
 An epoch begins when the members, the topics or the settings of the assignor change. The first assignment of an empty
-group waits for further members, and each later one keeps a distance to the one before. The methods change no hard
-state: they make the records that do. Counterpart: the streams part of GroupMetadataManager.
+group waits for further members, and later assignments are at least the assignment interval apart. The methods only
+produce records; the stored state changes when those are replayed. Counterpart: the streams part of
+GroupMetadataManager.
 """
 
 from __future__ import annotations

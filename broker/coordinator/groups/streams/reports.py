@@ -114,7 +114,10 @@ def check_epoch(member: StreamsMember, epoch: int, reported: Tasks | None) -> No
 
 
 def check_tasks(reported: Tasks, member: StreamsMember, layout: TopologyLayout) -> None:
-    """Raises ApiError if a member reports a nonexistent task, unless it is its own and the topic has since shrunk."""
+    """Raises ApiError if a member reports a task that does not exist in the topology.
+
+    Tasks that are assigned to the member, or that it is revoking, are accepted, because their topic may have shrunk.
+    """
     for name, partition in sorted(reported.in_any_role - member.assigned.in_any_role - member.revoking.in_any_role):
         count = layout.task_counts.get(name)
         if count is None:

@@ -58,7 +58,7 @@ class _Thread:
 
 
 class _Quota:
-    """The most tasks that a member may keep. It is rounded up until the remainder is used up."""
+    """The most tasks that a member may keep: an equal share, rounded up until the leftover tasks are all given out."""
 
     def __init__(self, tasks: int, members: int) -> None:
         self._tasks = tasks

@@ -40,7 +40,9 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
         super().__init__(group_id)
         self._topics = topics
         self.metadata = StreamsGroupMetadataValue(epoch=FIRST_EPOCH)
-        """The group's last metadata record. The next one copies its topology description fields, for Apache Kafka."""
+        """The group's last metadata record. Its topology description fields, which only Apache Kafka uses, are copied
+        into the next record.
+        """
         self.topology: Topology | None = None
         self.holders: dict[Task, set[str]] = {}
         """The ids of the members that have a task in any role, or have not given it up yet."""
@@ -196,8 +198,8 @@ class Endpoints:
     def restart(self, now_ms: int) -> None:
         """Sets the endpoint list's epoch from the clock after a load.
 
-        Members repeat an epoch of the previous coordinator. Counting from 0, as Kafka does, could reuse it for another
-        list.
+        Members still send the epoch that they got from the previous coordinator. Counting from 0 again, as Kafka does,
+        could give a different list the same epoch.
         """
         self.epoch = now_ms % _EPOCHS
 

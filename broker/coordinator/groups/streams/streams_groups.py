@@ -39,7 +39,10 @@ class StreamsGroups(ModernGroups[StreamsGroup, DescribedGroup]):
         super().__init__(all_groups)
         self._topics = topics
         self._unrecorded: StreamsGroup | None = None
-        """The group that the latest first member has created. It keeps its soft state when its records are replayed."""
+        """The most recently created group, until its first record is replayed.
+
+        The replay reuses this object, so that the group's in-memory state is kept.
+        """
         self.sessions = sessions = StreamsSessions(self.groups, topics, settings, timers)
         rebalances = StreamsRebalancer(self.groups, settings, timers, counters)
         self.heartbeats = StreamsHeartbeats(
