@@ -1,10 +1,10 @@
 """`Deferred`, a lightweight future with synchronous callbacks, and helpers for futures.
 
 An asyncio future runs its callbacks in the next loop iteration, so each link in a chain of futures costs an iteration.
-A `Deferred` runs them inside the call that sets the result, which suits frequent waiters such as fetches. The setter
-must tolerate anything the callbacks do, so a result is set at the top of a loop callback. Only an encoded response may
-be set in the middle of a state change, because its connection merely writes it. `AnyFuture` is either kind. `then`
-chains asyncio futures where an extra iteration does not matter.
+A `Deferred` runs them inside the call that sets the result, which suits frequent waiters such as fetches. The callbacks
+may change any state, so set a result only directly from an event loop callback, never in the middle of a state change.
+The exception is an encoded response, whose callback merely writes it to the connection. `AnyFuture` is either kind.
+`then` chains asyncio futures where an extra iteration does not matter.
 
 A request is *parked* when it has taken effect and its response waits for such a result
 (`broker/network/server/outcome.py`). Requests in Kafka's purgatory keep Kafka's names, `DelayedProduce` and

@@ -1,9 +1,9 @@
 """A full garbage collection in short steps.
 
-Python's collector cannot pause, and its time goes to the live objects. So those are found first, in steps, by following
-references from some roots, and are frozen. The collector then scans only the rest. It alone decides what is garbage, so
-the program may change anything between the steps: a live object that was missed only costs time, and one that has died
-since stays until the next collection.
+Python's collector cannot pause, and its time goes to the live objects. So this module first finds the live objects in
+short steps, by following references from some roots, and freezes them. The collector then scans only the remaining
+objects. Only the collector decides what is garbage, so the program may change anything between the steps. A live object
+that the steps missed only costs time, and an object that died after it was marked stays until the next collection.
 """
 
 from __future__ import annotations

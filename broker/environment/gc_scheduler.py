@@ -25,8 +25,9 @@ OLD: Final = 2_000
 """The number of surviving objects above which they are frozen. Scanning this many takes a millisecond or two."""
 FULL_COLLECTION_S: Final = 600.0
 MANY: Final = 10_000
-"""The number of young objects from which they are frozen without a scan. A scan would take too long, and most belong to
-a response in progress.
+"""The number of young objects at or above which they are frozen without being scanned for garbage.
+
+A scan would take too long, and most of the objects belong to a response in progress.
 """
 MUCH: Final = 5_000
 """The minimum growth, in memory blocks, that justifies a periodic full collection. Most blocks are under 100 bytes."""

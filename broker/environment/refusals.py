@@ -1,8 +1,9 @@
 """Counts the requests and records that a node has refused or dropped, and decides which refusals keep recurring. The
 table has a size limit. Pure.
 
-Events with short pauses form a burst. Something keeps happening while one burst lasts, as with a client that retries,
-or while bursts return, as with a crash loop or a scheduled job. It is over once the next event is overdue.
+Refusals with only short pauses between them form a burst. A refusal counts as recurring while one burst continues, as
+with a client that retries, or while bursts keep coming back, as with a crash loop or a scheduled job. It stops counting
+as recurring once the next refusal is overdue.
 """
 
 from __future__ import annotations
@@ -26,11 +27,15 @@ BURST_MIN_S: Final = 20.0
 BURST_PAUSE_S: Final = 30.0
 OVERDUE_PAUSES: Final = 3
 WORKING_S: Final = 600.0
-"""How long a client counts as working after a success. It spreads its lookups over its connections, at most five
-minutes apart.
+"""How long a client counts as working after one of its connections was found to produce or fetch records.
+
+A client spreads its metadata lookups over its connections, and they can be five minutes apart.
 """
 PERIOD_S: Final = 900.0
-"""The length of the periods in which the retention of rows is given. A lower `barnabas.lag.stuck.ms` replaces it."""
+"""The unit of time, in seconds, in which `kept_periods` says how long a refusal is remembered.
+
+If `barnabas.lag.stuck.ms` is lower, that is used instead.
+"""
 
 
 class _Rule(NamedTuple):

@@ -46,8 +46,8 @@ class ResponseSendTimer:
     def __init__(
         self, sender: TimedConnection, stats: RequestStats, loop: AbstractEventLoop, place: int | None = None
     ) -> None:
-        """Starts timing a response. `place` is its sequence number in the connection's response queue. By default it is
-        the next number, and if the queue is empty, the response counts as not queued.
+        """Starts timing a response. `place` is its sequence number in the connection's response queue. With None, the
+        response is placed after those already queued; if there are none, it counts as not queued.
         """
         self._sender = sender
         self._stats = stats

@@ -1,8 +1,8 @@
 """The time by which records and offsets expire: the wall clock, unless it has just stepped forward.
 
-A wrong clock would expire data within seconds, and its correction brings nothing back. So after a step, this clock
-keeps following the monotonic clock for an hour. A clock that is already wrong when the node starts looks like a long
-downtime, and is trusted.
+A wrong clock would expire data within seconds, and correcting the clock would not bring the data back. So after a step,
+this clock keeps following the monotonic clock for an hour. A clock that is already wrong when the node starts looks
+like a long downtime, and is trusted.
 """
 
 from __future__ import annotations

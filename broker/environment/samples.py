@@ -44,7 +44,7 @@ class WindowedSum:
         self.total += value
 
     def expire(self, now: float) -> None:
-        """Drops the samples whose last value is older than all windows together."""
+        """Drops the samples that have received no value for the length of all windows together."""
         samples = self._samples
         while samples and now - samples[0].last >= self._span:
             self.total -= samples.popleft().sum

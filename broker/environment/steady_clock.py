@@ -1,7 +1,8 @@
 """A wall clock that ignores short-lived steps, for retention and for the times of backup points.
 
-After a step it keeps following the monotonic clock, until the new time has lasted as long as the old one had. That wait
-has a lower and an upper limit. A step that looks like a correction waits only for the lower limit.
+When the system's wall clock steps, this clock ignores the step and keeps advancing with the monotonic clock. It accepts
+the new time after a wait, which is as long as the old time had been in use, within a lower and an upper limit. A step
+that looks like a correction, such as a step back to the previous time, is accepted after the shortest wait.
 """
 
 from __future__ import annotations

@@ -36,7 +36,9 @@ COMMAND: Final = "store-for-node"
 IDLE_S: Final = 300.0
 RESTART_PAUSE_S: Final = 0.25
 RESTART_PAUSE_MAX_S: Final = 10.0
-"""The longest pause before the I/O process is restarted. Pauses begin with its second death in a row, and double."""
+"""The longest pause before the I/O process is restarted. The first restart is immediate. If the process keeps dying,
+the pause doubles each time.
+"""
 _ENVIRONMENT: Final = {"MALLOC_ARENA_MAX": "1"}
 """The environment of the I/O process. It limits glibc to one malloc arena, so that threads share freed buffers."""
 

@@ -1,6 +1,7 @@
 """Syncs open files on threads of the C extension, which never take the interpreter lock.
 
-With a Python thread, each sync waits twice for that lock, which makes up most of a slow write's time on a busy node.
+With a Python thread, each sync would wait twice for that lock. On a busy node, those waits are most of a slow write's
+time.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
 """Runs blocking calls on threads, for an event loop.
 
-Each synced write comes here. `run_in_executor` would add a second future and several locks that are written in Python.
+Every synced write uses this pool, so it must be cheap. asyncio's `run_in_executor` is not used, because it would add a
+second future and several locks that are implemented in Python.
 """
 
 from __future__ import annotations

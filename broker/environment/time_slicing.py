@@ -22,7 +22,7 @@ class Clock(Protocol):
 SLICE_S: Final = 0.002
 """How long work may run before it yields to the event loop."""
 SHORTEST_SLICE_S: Final = 0.0005
-"""The minimum slice, for work that runs in a loop iteration whose slice other work has used up."""
+"""The minimum length of a time slice. Work gets this much even if other work has used up the loop iteration's slice."""
 STEPS_BETWEEN_CLOCK_READS: Final = 8
 
 

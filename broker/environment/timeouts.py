@@ -67,8 +67,10 @@ class Timeouts:
                 del self._queues[timeout_ms]
 
     def _next_expiry_s(self, queue: Deadlines, timeout_ms: int) -> float:
-        """Returns when the queue's timer should fire: the last deadline that the first waiter may be delayed to. A
-        waiter that is alone is not delayed.
+        """Returns when the queue's timer should fire.
+
+        The first timeout may be delayed a little, so that later ones expire together with it. The result is the latest
+        deadline in the queue that lies within that allowed delay. A timeout with no others close behind is not delayed.
         """
         expiry_s = next(iter(queue.values()))
         latest_s = expiry_s + min(self._delay_max_s, timeout_ms / 1000 * DELAY_SHARE_MAX)
