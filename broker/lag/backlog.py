@@ -1,8 +1,9 @@
 """Decides whether the records of one group in one topic have waited too long. A pure state machine.
 
 A group is watched once it has consumed steadily, which batch jobs and tests never do, or if it has its own limit. It
-need not have members, because a crashed consumer leaves none. A stall lasts until the offset moves, no record is left,
-or the total backlog of the partition's member reaches a new low. Such a member is not reported as too slow either.
+need not have members, because a crashed consumer leaves none. A partition counts as stalled until its committed offset
+moves, no unread record is left, or the member that reads it reduces its total backlog to a new low. A member that
+reduces its backlog like this is not reported as too slow either.
 """
 
 from __future__ import annotations

@@ -1,10 +1,12 @@
-"""Counts the records of one partition that were deleted before a watched group had read them. Pure.
+"""Counts the records of one partition that were deleted before a monitored group had read them. Does no I/O.
 
-A commit below the log's start is no loss in itself, because consumers fetch long before they commit. So deleted offsets
-count once the group's commit is overdue, or if a commit jumps over them. Compaction does not move the log's start.
+A committed offset below the log start offset does not prove a loss, because consumers fetch long before they commit. So
+deleted offsets count as lost only once the group's next commit is overdue, or if a commit jumps over them. Compaction
+is not counted, because it does not move the log start offset.
 
-If a group has no members, nothing shows whether a consumer ran between two commits. It is assumed that none did, and
-the loss is marked as uncertain. The same goes for records that a member may have fetched.
+If a group has no members, it is unknown whether a consumer ran between two commits. This module assumes that none did,
+and marks the loss as uncertain. A loss is also uncertain if a member may have fetched the records before they were
+deleted.
 """
 
 from __future__ import annotations
@@ -14,9 +16,13 @@ from typing import Final, NamedTuple
 import msgspec
 
 MARKERS_MAX: Final = 10
-"""The most deleted offsets that are assumed to be only transaction markers, unless a search found a record."""
+"""Up to this many deleted, unread offsets are assumed to be transaction markers, and are not reported as lost.
+
+They are reported anyway if a real record was found among them.
+"""
 JUMP_STEPS: Final = 2
-"""A commit counts as skipping deleted offsets if they exceed this multiple of the previous commit's advance."""
+"""A commit counts as skipping deleted offsets if their number exceeds this multiple of the previous commit's advance.
+"""
 
 
 class Loss(NamedTuple):
@@ -31,24 +37,24 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
     pending: int = 0
     """The number of deleted offsets that the group may have fetched, and may still commit."""
     has_record: bool = False
-    """Whether a search had found a real record among the pending offsets."""
+    """Whether a real record, not just transaction markers, is known to be among the deleted offsets in `pending`."""
     has_record_without_members: bool = False
     """Whether a real record among the pending offsets was deleted while the group had no members."""
     is_confirmed: bool = False
-    """Whether offsets were already pending at the previous sample.
+    """Whether deleted, uncommitted offsets were already seen at the previous sample.
 
-    One sample is not enough, because Kafka Streams deletes records right after committing them.
+    One sample is not enough to report a loss, because Kafka Streams deletes records right after committing them.
     """
     pending_to: int = 0
     settled_to: int = 0
     """The offsets before this one are reported, or were deleted while the group was not watched."""
     step: int = 0
-    """How far the last commit advanced, if the group was still behind afterwards; otherwise 0."""
+    """How far the last commit advanced the offset. It is 0 if that commit brought the group to the end of the log."""
 
     def note_commit(self, before: int, after: int, start: int, *, is_behind: bool, had_members: bool) -> None:
         """Records that the committed offset moved from `before` to `after`, and counts deleted offsets it skipped.
 
-        `start` must be a log start offset that was read before the commit `before` was last seen.
+        `start` is the log start offset. It must have been read while the committed offset was still `before`.
         """
         deleted = start - max(before, self.settled_to)
         has_jumped = self.step > 0 and after >= start and deleted > JUMP_STEPS * self.step

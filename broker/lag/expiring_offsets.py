@@ -1,6 +1,7 @@
 """Detects when the offsets of a stalled group expire, which would otherwise look as if the stall were resolved.
 
-A tombstone does not say why it was written. Offsets that are gone before they were due to expire have been deleted.
+A tombstone does not say whether an offset expired or was deleted. So an offset that disappears before its expiry time
+counts as deleted, and one that disappears later counts as expired.
 """
 
 from __future__ import annotations
@@ -41,7 +42,10 @@ class ExpiringOffsets:
                 self._due_ms[key] = due_ms
 
     def take_expired(self, image: MetadataImage, now_ms: int) -> dict[str, int]:
-        """Returns the number of unread offsets in each topic whose offsets have expired, each only once."""
+        """Returns the number of unread offsets in each topic where the group's committed offsets have expired.
+
+        Each expiry is returned only once.
+        """
         gone = {key: self._due_ms.pop(key) for key in list(self._due_ms) if self._is_gone(key)}
         topics = {key[0].topic for key, due_ms in gone.items() if due_ms <= now_ms and key[1] in image.topics.by_id}
         unread = {}

@@ -112,7 +112,8 @@ def find_expected(
 ) -> Iterator[tuple[TopicKey, dict[int, int]]]:
     """Yields the partitions in which a group is expected to commit, each with `NO_COMMIT` as its offset.
 
-    The partitions in `earlier` are included, so that they are still expected after their members have crashed.
+    These are the partitions of its subscribed topics, plus the previously expected ones in `earlier`. Those are
+    included because the subscriptions disappear if the members crash.
     """
     topics = image.topics.by_name
     for name in sorted(_read_subscriptions(shard, group_id)):
@@ -137,7 +138,10 @@ def _read_subscriptions(shard: GroupShard, group_id: str) -> Collection[str]:
 async def read_queue(
     groups: GroupCoordinator, shard: GroupShard, group_id: str, image: MetadataImage
 ) -> TopicOffsets | None:
-    """Returns the offsets that a share group would have if it had completed its records in order; None on failure."""
+    """Returns a share group's progress as if it were a committed offset per partition; None on failure.
+
+    Each offset is the group's start offset plus the number of later records that are already complete.
+    """
     if (group := shard.share.groups.get(group_id)) is None:
         return {}
     topics = image.topics.by_id

@@ -14,7 +14,9 @@ NO_WAIT: Final = Age(0.0)
 
 
 class EndOffsetHistory:
-    """The times at which a partition's end offsets were first seen. Dropping a sample can only shorten a wait."""
+    """The times at which a partition's end offsets were first seen. This gives how long a record has waited to be read.
+    Dropping samples can make that result too short, but never too long.
+    """
 
     __slots__ = ("_ends", "_known_from", "_times", "failures", "start", "unstable")
 
@@ -39,7 +41,9 @@ class EndOffsetHistory:
         return self._ends[-1] if self._ends and not self.failures else None
 
     def sample(self, end: int, high_watermark: int, lowest_commit: int, now_s: float) -> bool:
-        """Adds a sample of the partition. Returns whether a group was behind, so the caller must update `start`."""
+        """Adds a sample of the partition. Returns whether any group was behind the partition's end, in which case the
+        caller must also update `start`, the log start offset.
+        """
         is_caught_up = len(self._ends) == 1 and high_watermark == end == self._ends[0] <= lowest_commit
         if is_caught_up and not self.failures and self.unstable is None:
             return False

@@ -18,9 +18,10 @@ class LagSample(NamedTuple):
 def sum_positions(positions: Collection[Position], partitions: int, now_s: float) -> LagSample:
     """Sums a group's lag over its partitions, and finds its longest wait.
 
-    In a partition without a commit, the records that arrived since the group was first seen are a lower bound. As in
-    `summarize`, topics that the members no longer read have no wait. `partitions` counts the partitions of all the
-    group's topics, because a group without members has positions only where it has committed.
+    For a partition without a commit, only the records that arrived since the group was first seen are counted, so the
+    lag is a lower bound. As in `summarize`, topics that the members no longer read are ignored for the wait.
+    `partitions` is the total number of partitions in the group's topics. It shows whether some are missing from
+    `positions`, as happens when a group without members has not committed in all of them.
     """
     has_members = any(each.has_members for each in positions)
     lag, waited_s, is_lag_unknown, is_wait_unknown = 0, 0.0, False, False

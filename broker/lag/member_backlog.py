@@ -1,13 +1,13 @@
 """Decides whether one member of a group is reducing its total backlog. Pure.
 
-A client library hands its application one partition's fetch after the other. During a replay, a partition can therefore
-wait for longer than the limit although its member works at full speed.
+A client library passes fetched records to its application one partition at a time. While a member works through old
+records, one of its partitions can therefore wait longer than the lag limit although the member works at full speed.
 
-The state is in the positions, so it survives rebalances and restarts of the application.
+The state is kept per partition, in `Position`, so it survives rebalances and restarts of the application.
 
-A commit counts only if its records had waited for half the limit. Otherwise a healthy partition could hide a stuck one.
-Deleted records do not count, and neither do rare commits of a partition that keeps up. Consumers that assign partitions
-themselves are judged together.
+A commit counts as progress only if its records had waited at least half the lag limit. Otherwise a healthy partition
+could hide a stuck one. Deleted records do not count, and neither do rare commits of a partition that keeps up.
+Consumers that assign partitions themselves are judged together.
 """
 
 from __future__ import annotations
@@ -26,10 +26,11 @@ def has_old_records(position: Position, limit_s: float) -> bool:
 
 
 def track_commits(positions: Collection[Position]) -> bool:
-    """Updates the backlog growth after a sample. Returns whether a commit left less backlog than the previous one.
+    """Updates each partition's `above_commit` after a sample. Returns whether the member's backlog has shrunk.
 
-    A new low alone is too weak a test: until records have waited for the limit, the low is reset at each sample, so
-    even a member that is too slow reaches one with each rare commit.
+    It has shrunk if a new commit left less backlog than the previous commit did. Comparing with the lowest backlog
+    alone is not enough. That low is reset at each sample until records have waited for the lag limit, so even a member
+    that is too slow reaches a new low with each commit, if it commits rarely.
     """
     total = sum(each.above_commit + each.growth for each in positions)
     has_moved = any(each.last_move for each in positions)
@@ -62,7 +63,7 @@ def note_progress(positions: Collection[Position], limit_s: float, now_s: float)
 def _works_off_backlog(position: Position, limit_s: float) -> bool:
     """Whether a partition whose offset has moved is reducing a real backlog.
 
-    A partition that merely commits rarely is not: its records get old although it keeps up.
+    This is False if the consumer keeps up but commits rarely, although its uncommitted records then look old too.
     """
     earlier_wait = position.last_move.earlier_wait if position.last_move else None
     is_age_known = earlier_wait is not None and not earlier_wait.is_lower_bound

@@ -1,7 +1,7 @@
 """Samples the groups that this broker coordinates, and reports their lag in time and their backlogs.
 
-It keeps one `Position` for each partition of a group, and one bounded history for each partition that has any.
-A partition without new records or unread ones costs only the comparisons that show it.
+It keeps one `Position` for each partition of a group, and one bounded history of end offsets for each partition that
+any group reads. A partition with no new and no unread records costs only a few comparisons per sample.
 """
 
 from __future__ import annotations
@@ -91,7 +91,10 @@ class LagMonitor:
         self._sampled_shards: set[int] = set()
         self._sampled_s = -math.inf
         self._lowest: TopicOffsets = {}
-        """The lowest committed offsets at the last sample, which still count for the unused groups."""
+        """The lowest committed offset of each partition at the last sample.
+
+        It is carried over in samples that skip the unused groups, so that their offsets still count.
+        """
 
     def close(self) -> None:
         self._offsets.close()
@@ -274,7 +277,10 @@ class LagMonitor:
         return is_current and self._sampled_shards.issuperset(shards)
 
     def list_samples(self) -> Iterator[tuple[str, LagSample, bool, frozenset[str]]]:
-        """Yields each group and queue with its lag at the last sample, whether it is in use, and its topics."""
+        """Yields (group id, lag, whether the group is in use, its topics) from the last sample.
+
+        Share groups are included.
+        """
         shards = self._find_shards() if self.has_sampled() else {}
         by_name = self._image().topics.by_name
         for group in self._sampled.values():

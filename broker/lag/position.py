@@ -51,9 +51,9 @@ class Position(msgspec.Struct, eq=False, gc=False):
     has_members: bool = False
     """Whether members subscribe to the topic."""
     has_commit: bool = True
-    """Whether the group has committed here.
+    """Whether the group has a committed offset in this partition.
 
-    If not, `committed` is the partition's end when the group was first seen.
+    If not, `committed` holds the partition's end offset from when the group was first seen.
     """
     is_watched: bool = False
     """Whether the group is expected to read, even without members."""
@@ -78,7 +78,10 @@ class Position(msgspec.Struct, eq=False, gc=False):
     """How long a record has waited without a commit. Unlike `idle_s`, it keeps growing when records are deleted."""
     sampled_start: int = 0
     earlier_start: int = 0
-    """The log start offset at the sample before last. Unlike `sampled_start`, it was read before `committed`."""
+    """The log start offset from two samples ago.
+
+    Unlike `sampled_start`, it is certain to have been read before `committed` was.
+    """
     sampled_end: int | None = None
     sampled_wait_s: float = 0.0
     idle_inputs: tuple[object, ...] | None = None
@@ -97,10 +100,16 @@ class Position(msgspec.Struct, eq=False, gc=False):
     above_commit: int = 0
     """How much this partition's lag has grown since its member's last commit."""
     shrunk_s: float = -math.inf
-    """When the member's backlog last reached a new low that was also below its level at the previous commit."""
+    """The last time that the member's total backlog fell below both its previous low and its size at the previous
+    commit.
+    """
     new_low_s: float = -math.inf
     is_member_catching_up: bool = False
-    """Whether the member's backlog reached a new low within the limit, and since this partition's offset moved."""
+    """Whether the member that reads this partition is reducing its total backlog.
+
+    That backlog must have reached a new low recently: within the lag limit, and after this partition's offset last
+    moved.
+    """
 
     @property
     def next_offset(self) -> int:

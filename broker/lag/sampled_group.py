@@ -57,7 +57,7 @@ class SampledGroup:
         }
 
     def find_uncommitted(self, stored: WatchedGroup) -> dict[str, dict[int, int]]:
-        """Returns the offsets from which the wait is measured in partitions without a commit."""
+        """Returns a starting offset for each partition without a commit, from which the group's lag is measured."""
         found = {
             name: {number: each.committed for number, each in positions.items() if not each.has_commit}
             for (name, _), positions in self.topics.items()

@@ -1,7 +1,7 @@
 """Decides whether the lag of a group in one partition shrinks. Pure.
 
-Records often come in bursts. The lag then falls between them even if the group is too slow, and rises with each even if
-it catches up. So the peaks of the lag are compared.
+Records often come in bursts. The lag then falls between bursts even if the group is too slow, and rises with each burst
+even if the group is catching up. So the peaks of the lag are compared.
 """
 
 from __future__ import annotations
@@ -24,7 +24,9 @@ class LagTrend(msgspec.Struct, eq=False, gc=False):
     low_s: float
     longest_interval_s: float = 0.0
     repeated_interval_s: float = 0.0
-    """The second longest time between two peaks. The longest is not used, as one long gap predicts no further peak."""
+    """The second longest time between two peaks. It serves as the usual interval between peaks, because the longest
+    time may be an outlier.
+    """
 
     @classmethod
     def begin(cls, lag: int, now_s: float) -> LagTrend:

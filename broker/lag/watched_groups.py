@@ -1,7 +1,8 @@
 """Persists which groups consume steadily and which are stalled, across restarts and coordinator changes.
 
-Each broker has them in a file, and a coordinator copies its part to the others. The state changes only when a group
-becomes steady, stalls, continues or is deleted. It has at most one entry for each partition that a group reads.
+Each broker keeps this state in a file, and each coordinator sends the state of its own groups to the other brokers. The
+state changes only when a group becomes steady, stalls, continues or is deleted. It has at most one entry for each
+partition that a group reads.
 """
 
 from __future__ import annotations
