@@ -2,11 +2,11 @@
 
     SNAPSHOT_HEADER (a control batch) | metadata records | SNAPSHOT_FOOTER (a control batch)
 
-Offsets begin at 0, and the epoch is 0. The first active controller of a cluster appends the records of its own. From
-metadata.version 4.4 on they are in the first snapshot of the metadata log, beside the voters. Before, every log
-directory has them in bootstrap.checkpoint, and the snapshot has the voters alone. A directory without either is older
-than these files, and counts as one with the newest metadata.version.
-Counterpart: BootstrapMetadata (KIP-778, KIP-1170).
+Offsets begin at 0, and the epoch is 0. The first active controller of a cluster appends its own bootstrap records to
+the log. From metadata.version 4.4 on, they are stored in the first snapshot of the metadata log, together with the
+voters. In earlier versions, every log directory has them in bootstrap.checkpoint, and the snapshot has only the voters.
+A directory with neither file was formatted before these files existed, and is bootstrapped with the newest
+metadata.version. Counterpart: BootstrapMetadata (KIP-778, KIP-1170).
 """
 
 from __future__ import annotations

@@ -1,11 +1,13 @@
 """The file in which a node stores a lower bound of its committed offset, with the epoch of the record before it.
 
-Every record below the bound is committed, and synced on this disk. So damage there is no torn write (`log_damage.py`),
-and a leader that lacks such a record belongs to another history (`raft/committed_records.py`).
+Every record below the bound is committed, and synced on this disk. So damage below the bound cannot be an interrupted
+write (`log_damage.py`), and a leader that lacks such a record has a diverged metadata log
+(`raft/committed_records.py`).
 
-The file is overwritten in place. It is synced when the log is closed, and in a cluster in the background after
-each change of the metadata, so that a snapshot of the disk has it. A power failure leaves an older bound, which is
-still true, or a wrong checksum, which means no bound. It is in the log's folder, so it goes when the log does.
+The file is overwritten in place. It is synced when the log is closed, and in a cluster in the background after each
+change of the metadata, so that a snapshot of the disk has it. A power failure leaves an older bound, which is still
+true, or a wrong checksum, which means no bound. The file is in the log's folder, so it is removed together with the
+log.
 
 Apache Kafka and releases before 0.4.0 can truncate the log without updating the file. The records that they append
 afterwards have another epoch, and the bound is then ignored.

@@ -3,13 +3,13 @@
 | damage                                        | action                                                        |
 |-----------------------------------------------|---------------------------------------------------------------|
 | a torn write in the unsynced end              | recovery cuts it off                                          |
-| a committed end is gone, with other voters    | the rest stays, and that end is stored and fetched again      |
+| committed tail is missing, with other voters  | the rest stays; the lost end is noted and fetched again       |
 | only in files that the others make redundant  | those are set aside                                           |
 | anywhere else, with other voters              | the log is set aside and fetched again; its old end is stored |
 | anywhere else, on the only voter              | the node does not start                                       |
 
-No write below the stored bound of the committed offset (`committed_end.py`) can be torn. Neither can a sector
-that the disk fails to read.
+Damage is never treated as a torn write if it lies below the stored bound of the committed offset (`committed_end.py`),
+or if the disk fails to read a sector.
 """
 
 from __future__ import annotations
@@ -42,8 +42,9 @@ class LaterBatches(NamedTuple):
     span_ms: int
     """The time between the first and the last intact batch after the damage."""
     changes_span_ms: int
-    """The time from the first batch after the damage that is not only NoOpRecords to the last batch; 0 if there is
-    none.
+    """The time span of the intact batches after the damage, not counting leading batches that have only NoOpRecords.
+
+    It is 0 if all of them have only NoOpRecords.
     """
 
 

@@ -26,15 +26,16 @@ class HistoryChoice(msgspec.Struct, frozen=True):
     """
 
     choices_min: int
-    """The minimum number of history choices that metadata must reflect for the node to accept it
-    (`protocol/extensions/histories.py`).
+    """The minimum number of `barnabas keep-history` choices that the cluster's metadata must have recorded.
+
+    The node rejects metadata with fewer (`protocol/extensions/histories.py`).
     """
     raft_epoch_min: int
     """The lowest Raft epoch that a candidate's log must have to get this node's vote."""
     discarded_folder: str | None = None
     """The folder to which this node's metadata log is renamed; None if its log is the one that is kept."""
     awaited_id: int | None = None
-    """The id of the node whose history is kept, without which no leader is elected; None on that node itself."""
+    """The id of the node whose metadata history is kept; None on that node itself. No leader is elected without it."""
     awaited_addresses: dict[str, tuple[str, int]] = {}
     """The host and port of the chosen node's controller, by listener name, as far as this node knows them."""
 
@@ -64,8 +65,10 @@ def remove_choice(files: Files, log_dir: str) -> None:
 
 
 def find_kept_batch(files: ReadableFiles, log_dir: str, offset: int) -> tuple[int, int] | None:
-    """Returns the epoch and timestamp of the metadata batch at an offset from before this node's history was chosen, or
-    None. The cluster uses them to prove that the backup belongs to the kept history.
+    """Returns the epoch and timestamp of the batch at `offset` in the metadata that `barnabas keep-history` has saved.
+
+    Returns None if there is no such batch. The cluster uses the result to prove that the backup belongs to the kept
+    history.
     """
     path = f"{log_dir}/{KEPT_METADATA}"
     if files.exists(path):

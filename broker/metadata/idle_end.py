@@ -1,7 +1,7 @@
 """Checks whether the last records of the metadata log leave the metadata unchanged.
 
-An idle quorum commits NoOpRecords, so snapshots of its disks never end at the same offset. Such an end is no second
-history (`raft/committed_records.py`).
+An idle quorum commits NoOpRecords, so snapshots of its disks never end at the same offset. Logs that differ only in
+such trailing records do not count as diverged (`raft/committed_records.py`).
 """
 
 from __future__ import annotations

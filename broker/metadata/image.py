@@ -101,7 +101,7 @@ class ClusterImage(msgspec.Struct, frozen=True):
 
 
 class TopicImage(msgspec.Struct, frozen=True, gc=False):
-    """A topic and its partitions. Like them it has `gc=False`, so that many topics do not slow down garbage
+    """A topic and its partitions. Like the partitions, it has `gc=False`, so that many topics do not slow down garbage
     collection.
     """
 

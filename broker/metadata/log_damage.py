@@ -2,8 +2,9 @@
 
 It reads the files, lets `damage_rules.py` decide, and only then changes them.
 
-A voter that has lost records has still acknowledged them. Until it has them again, it votes as if its log had the old
-end, and does not stand for election. Apache Kafka cuts the log at the damage, and votes at once.
+A voter that has lost records has still acknowledged them. Until it has fetched them again, it votes as if its log still
+reached its former end offset, and does not stand for election. Apache Kafka cuts the log at the damage, and votes at
+once.
 """
 
 from __future__ import annotations
@@ -100,7 +101,7 @@ class _IntactEnd(NamedTuple):
     """The offset of the first missing or damaged record."""
     damage: Damage
     unconfirmed_epoch: int
-    """The epoch of the last batch, if the batch before it has another; otherwise -1."""
+    """The epoch of the last intact batch, if it differs from that of the batch before it; otherwise -1."""
 
 
 class _Snapshots(NamedTuple):

@@ -13,9 +13,9 @@ oldest snapshot is older than `metadata.max.retention.ms`, that snapshot is dele
 next one. The newest snapshot always stays.
 
 A new snapshot also ends the active segment, which Kafka does not do. So all segments before a snapshot can be deleted
-whole. Recovery can begin behind the snapshot, because the records that it covers were synced first. A snapshot that was
-fetched from the leader replaces the log. Until the log has records again, or if Kafka wrote it, nothing shows that it
-reaches the snapshot, and recovery reads all of it.
+whole. Recovery can begin at the snapshot's end offset, because the records that it covers were synced first. A snapshot
+that was fetched from the leader replaces the log. Recovery reads the whole log if it cannot tell that the log reaches
+the snapshot. That is the case until the log has new records, and for a log that Kafka wrote.
 
 At a start, snapshots from before the beginning of the log, and those that were never finished, are removed.
 Counterparts in Kafka: KafkaRaftLog, FileRawSnapshotWriter, FileRawSnapshotReader, MetadataLogConfig (KIP-630).
@@ -148,8 +148,10 @@ class KafkaMetadataLog:
         return opened
 
     def _load_committed_offset(self) -> None:
-        """Loads the stored lower bound of the committed offset, unless another program has replaced the record that it
-        names.
+        """Loads the stored lower bound of the committed offset.
+
+        The bound is ignored if the log no longer has a record of the stored epoch just before it. That happens if
+        Apache Kafka or an old release has truncated the log.
         """
         offset, epoch = read_committed_end(self._log.files, self.directory)
         if offset <= self.end_offset and self.epoch_at(offset - 1) == epoch:
@@ -416,8 +418,10 @@ def _sync_files(files: Files, directory: str, paths: Sequence[str]) -> None:
 
 
 def _complete_old_indexes(log: Log) -> None:
-    """Completes the index files of closed segments. The recovery point covers only batches, so after a power failure
-    any segment below it may still have the indexes from an earlier start.
+    """Completes the index files of the closed segments.
+
+    The recovery point guarantees only that batches are synced, not indexes. So after a power failure, even a segment
+    below it may have outdated index files.
     """
     for segment in log.segments[:-1]:
         if not segment.awaits_seal:

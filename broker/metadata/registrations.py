@@ -114,8 +114,10 @@ class BrokerRegistration(msgspec.Struct, frozen=True, kw_only=True):
         return given.isdisjoint(self.directories) and not given.isdisjoint(self.replaced_directories)
 
     def endpoint(self, listener_name: str) -> Endpoint | None:
-        """Returns the endpoint on that listener, or on another if there is none of this name: a controller that is no
-        broker need not know the names of the brokers' listeners."""
+        """Returns the broker's endpoint on the named listener, or its first endpoint if it has no such listener.
+
+        The fallback is for dedicated controllers, which may not know the names of the brokers' listeners.
+        """
         return self.listeners.get(listener_name) or next(iter(self.listeners.values()), None)
 
     @property

@@ -48,8 +48,8 @@ class LocalReplicaChanges:
 class TopicDelta:
     """The changes of one topic. `image` is the topic before them, which has no partitions if the topic is created.
 
-    If it `is_replaced_by_snapshot`, a snapshot has named a topic of the base image. Partitions that the snapshot does
-    not name are gone then.
+    `is_replaced_by_snapshot` means that the changes come from a snapshot that contains this existing topic. Any
+    partition that is missing from the snapshot is then removed.
     """
 
     __slots__ = ("image", "is_replaced_by_snapshot", "partition_changes", "removed_replicas")
@@ -144,7 +144,10 @@ class TopicsDelta:
         self._deleted_epochs: dict[str, int] | None = None
 
     def has_removed(self, topic_id: Uuid, partition: int, broker_id: int) -> bool:
-        """Whether a record has removed this replica or its topic, even one that the base image does not have."""
+        """Whether a record in this delta has removed the replica or its topic.
+
+        This is True even if the replica or topic was created within the same delta.
+        """
         topic = self.changed.get(topic_id)
         return topic_id in self._removed or (topic is not None and (partition, broker_id) in topic.removed_replicas)
 
