@@ -2,8 +2,8 @@
 
 A restore keeps the cluster id, and begins a new generation with far higher Raft epochs. So one restored node would win
 the next election of the original cluster, and roll it back. On each connection to a controller, both sides therefore
-name their generation in the private API. They reject each other only if both know theirs: Apache Kafka, earlier
-releases and a newly formatted node name none.
+name their generation in the private API. They reject each other only if both generations are known and differ. Apache
+Kafka, earlier releases and a newly formatted node report no generation.
 """
 
 from __future__ import annotations

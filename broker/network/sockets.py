@@ -188,7 +188,7 @@ def has_peer_closed(descriptor: int) -> bool:
 
 
 def connections_max(descriptors: int) -> int:
-    """Returns how many descriptors connections may use. A bounded number is reserved for files."""
+    """Returns how many of the process's file descriptors connections may use. The rest are reserved for files."""
     return descriptors - min(DESCRIPTORS_FOR_FILES, descriptors // 2)
 
 

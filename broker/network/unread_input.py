@@ -1,8 +1,8 @@
 """Reads the input that is left in a socket after the peer has closed it and a write has failed.
 
-A peer that closes without waiting for its responses answers the next one with a reset. The write after that fails with
-EPIPE, and the event loop gives the socket up, although the kernel still has the requests that came before the close.
-Linux reports ECONNRESET instead if the peer has reset the connection without closing it first.
+If a peer closes without waiting for its responses, its kernel answers the next response with a TCP reset. The write
+after that fails with EPIPE, and the event loop closes the socket, although the kernel still has the requests that came
+before the close. Linux reports ECONNRESET instead if the peer has reset the connection without closing it first.
 """
 
 from __future__ import annotations

@@ -2,8 +2,8 @@
 
 uvloop accepts one connection per listener and loop iteration, which on a busy node is some dozens per second. In a
 storm, the kernel's accept queue would then overflow: clients give up in it, and other nodes cannot connect at all. So
-whenever the loop accepts a connection, the acceptor takes those behind it too. Errors, such as a lack of descriptors,
-are left to the loop, which meets them next.
+whenever the loop accepts a connection, the acceptor takes those behind it too. The acceptor ignores errors, such as a
+lack of descriptors; the loop gets the same error on its next accept, and handles it.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ BATCH_MAX: Final = 128
 that systems have by default.
 """
 UNOPENED_MIN: Final = 8
-"""The number of accepted sockets that may be pending even if the server has no room for them, and will close them."""
+"""The number of sockets that may be accepted ahead even when the server is at its limit and will just close them."""
 
 ProtocolFactory = Callable[[], asyncio.BaseProtocol]
 

@@ -41,7 +41,9 @@ class Closing:
             self.state = PEER_CLOSED
 
     def stop(self) -> None:
-        """Moves an open connection to STOPPED. PEER_CLOSED stays as it is, because that peer waits for no response."""
+        """Moves an open connection to STOPPED. A connection in PEER_CLOSED keeps that state, because its peer is not
+        waiting for responses.
+        """
         if self.state is OPEN:
             self.state = STOPPED
 

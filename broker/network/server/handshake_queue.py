@@ -5,9 +5,9 @@ loop iteration therefore runs only some steps, in this order:
 
 1. Handshakes in progress go first, because their work would be wasted if they timed out.
 2. The queues of new handshakes take turns. The server gives other nodes queues of their own.
-3. A queue is first in, first out, until its oldest client has waited for `OVERLOAD_AFTER_S`. Many clients give up after
-   some seconds and connect again, so the oldest would leave in the middle of its login, and so would each one after it.
-   The newest then goes first. Every `OLDEST_EVERY`th step is still the oldest's, so a patient client cannot starve.
+3. A queue is first in, first out, until its oldest client has waited for `OVERLOAD_AFTER_S`. Then the newest client
+   goes first, because many clients time out after some seconds: served in order, each would give up in the middle of
+   its login. Every `OLDEST_EVERY`th step still goes to the oldest client, so that a patient client cannot starve.
 
 A client has ten seconds for its TLS handshake and another ten for SASL. The time that it waits for the node does not
 count. Kafka has no such limit, apart from `connections.max.idle.ms`.

@@ -135,8 +135,8 @@ class IdleWheel:
         """Closes each of `connections` that has been silent for `STALLED_S`. Pass only connections whose queued
         requests hold memory that others wait for.
 
-        Call this before `tick`: judging by the previous tick's time keeps a pause of the node from counting against
-        them.
+        Call this before `tick`. It then measures silence up to the previous tick, so that a stall of the node itself
+        does not count as the peer's silence.
         """
         for each in connections:
             if self.now_s - each.last_active_s >= STALLED_S:

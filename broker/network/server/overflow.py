@@ -1,14 +1,14 @@
 """Decides which large request may be read while request memory is full.
 
-Incomplete requests can fill the memory, so one at a time has the turn: it is read beyond the limit, and keeps the turn
-until its memory is free again. A slow sender loses the turn early: to a fast one at once, and to another slow one after
-`TURN_S`. Its socket buffers the bytes meanwhile, so it loses little time. A sender counts as fast until it has shown
-otherwise.
+Incomplete requests can fill the memory, so that none of them could finish. So one sender at a time gets the *turn*: its
+request is read beyond the memory limit, and it keeps the turn until that request's memory is released. A slow sender
+loses the turn early: immediately if a fast sender waits, and after `TURN_S` if another slow sender waits. Its socket
+keeps buffering meanwhile, so it loses little time. A sender counts as fast until it is measured to be slow.
 
-The bytes that interrupted senders have received beyond the limit stay in memory. Together with those of the current
-turn they never exceed one request of the largest allowed size. Slow senders share only half of that, in the order in
-which they began to wait; the first of them may always finish. If the sender with the turn still needs more, the latest
-of the others are closed.
+When a sender is interrupted, the bytes that it has sent beyond the limit stay in memory. All bytes beyond the limit
+together never exceed the maximum request size. Slow senders share half of that allowance, in the order in which they
+began to wait, and the first of them may always finish. If the sender with the turn needs more than is left, the
+connections of interrupted senders are closed, newest first.
 """
 
 from __future__ import annotations
@@ -52,8 +52,9 @@ class _Turn:
     is_protected: bool
     """Whether the turn cannot be interrupted, so that even a fast sender has to wait for its end."""
     missing_bytes_min: int
-    """The lowest `missing_bytes` that the reader may reach in this turn. Below it, the bytes held beyond the memory
-    limit would exceed one request of the largest size.
+    """The value of `missing_bytes` down to which the reader may read in this turn.
+
+    If it read more, the bytes held beyond the memory limit would exceed the maximum request size.
     """
     checked_missing_bytes: int
     is_received: bool = False
@@ -84,10 +85,10 @@ class OverflowQueue:
             self._pass_turn()
 
     def on_memory_free(self, free_bytes: float) -> None:
-        """Resumes as many waiting readers as can finish within `free_bytes`. If their bytes do not arrive, a timer
-        resumes the others.
+        """Resumes as many waiting readers as can finish their requests within `free_bytes`.
 
-        Resuming all at once would fill the memory with the beginnings of requests.
+        Resuming all at once would fill the memory with incomplete requests. A timer resumes the remaining readers
+        later, in case the resumed ones receive nothing.
         """
         self._is_memory_full, self._turn = False, None
         self._missing_at_first.clear()
@@ -163,7 +164,10 @@ class OverflowQueue:
         self._on_waiting()
 
     def _find_slow_reader(self) -> LargeRequestReader | None:
-        """Returns the slow reader that has waited longest, among those whose requests fit into their share."""
+        """Returns the longest-waiting slow reader that may get a turn, or None.
+
+        Its request must fit into the memory that slow readers may use beyond the limit.
+        """
         slow = [each for each in self.waiting if each.pace.is_slow]
         if not slow:
             return None

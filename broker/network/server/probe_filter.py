@@ -1,8 +1,9 @@
 """Keeps the probes of other nodes out of a server's metrics, limits and log.
 
-A probe connects, and closes without sending anything (`broker/cluster/peer_probes.py`). Its address may be that of a
-proxy or a client, so every new connection waits here for its first bytes. One that stays silent is passed on after a
-moment, and so are all connections while many wait: the server's limits must apply to them.
+A probe connects, and closes without sending anything (`broker/cluster/peer_probes.py`). It cannot be recognized by its
+address, which it may share with a proxy or a client. So every new connection is held here until its first bytes arrive.
+To keep this from bypassing the server's limits, a silent connection is handed to the server after a moment, and new
+connections are handed over at once while many are held.
 """
 
 from __future__ import annotations

@@ -143,7 +143,8 @@ class ConnectionQuota(Generic[G]):
     def delay_s(self, listener_name: str, now_s: float) -> float:
         """Returns a new connection's delay under the rate limit.
 
-        It is infinite if no client would wait that long; the connection then does not delay later ones.
+        The result is infinite if the delay would exceed `TURN_WAIT_MAX_S`. Such a connection does not count towards the
+        rate.
         """
         rates = {listener_name: self.limits.of_listeners.get(listener_name, _UNLIMITED).max_creation_rate}
         if listener_name != self.limits.protected_listener:

@@ -42,9 +42,9 @@ NODE_APIS: Final = frozenset(
         apis.BARNABAS_BACKUP,
     }
 )
-"""The APIs that brokers send to each other, which have their own memory pool. Producers wait for these requests, so
-they must not wait for producers. They are identified by API, because nodes and clients may share a listener and a
-principal.
+"""The APIs that brokers send to each other, which have their own memory pool. Produce requests wait for these requests,
+for example for replication. So these requests must not wait for memory that producers hold. They are identified by API,
+because nodes and clients may share a listener and a principal.
 """
 
 

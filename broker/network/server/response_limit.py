@@ -36,8 +36,10 @@ UNDERESTIMATE_MAX: Final = 3
 come from the link, and a response then takes up to this many times `RESPONSE_S`.
 """
 PAUSE_S: Final = 2.0
-"""How long a consumer must neither fetch nor wait for its link to count as paused. An application that exits while it
-reads does not count, so its next start gets a small response, and its first record soon.
+"""How long a consumer must be idle to count as paused. Time spent transferring a response does not count as idle.
+
+A paused consumer keeps its response size limit when it reconnects. An application that exits while it is reading does
+not count as paused, so after a restart it gets a small first response, which arrives quickly.
 """
 KEPT_S: Final = 3600.0
 PAUSED_CONSUMERS_MAX: Final = 1000
@@ -50,8 +52,9 @@ def is_near(info: TcpInfo) -> bool:
 def _estimate_transfer_s(before: TcpInfo, after: TcpInfo) -> float:
     """Returns the time that the link needed for the bytes between two samples, without the receiver's pauses.
 
-    The receive window is full during a pause, but also while a small window waits for a long link. So that time counts
-    only as far as the bytes need it at one window per round trip.
+    A pause shows as time with a full TCP receive window. But a small window on a link with high latency is often full
+    too. So time with a full window counts as transfer time up to what the bytes would need at one window per round
+    trip, and only the rest is subtracted.
     """
     size, busy_s = after.acked_bytes - before.acked_bytes, after.busy_s - before.busy_s
     window_full_s = after.window_full_s - before.window_full_s
@@ -94,8 +97,9 @@ class ResponseLimit:
         """Whether the consumer's next connection may inherit this limit, because this one closed while the consumer was
         paused. `info` has the TCP statistics at the close.
 
-        A long unfinished transfer may have timed out because the link has become slower. A limit under which no
-        response has arrived may be wrong, as behind a proxy, whose slow link looks like a pause.
+        The limit is not inherited if the last transfer was too slow for it, because the client may have timed out on a
+        link that has become slower. It is also not inherited if no response has been delivered under it yet: behind a
+        proxy, a slow link looks like a pause.
         """
         size, transfer_s = info.acked_bytes - self._last.acked_bytes, _estimate_transfer_s(self._last, info)
         fits_link = transfer_s <= RESPONSE_S or size * RESPONSE_S / transfer_s >= self.max_bytes
