@@ -27,9 +27,9 @@ TIMING_TOLERANCE: Final = 0.1
 """The fraction of the sampling interval by which a sample may be early or late."""
 
 Names: TypeAlias = Mapping[str, frozenset[str] | None]
-"""Maps each topic or group name to the other topics that a user must be allowed to describe to see its series.
+"""Maps each topic or group name to the additional topics on which a user needs Describe permission to see its series.
 
-None means all topics.
+None means that the permission is needed on all topics.
 """
 
 
