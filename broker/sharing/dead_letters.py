@@ -184,10 +184,11 @@ def _build_batch(
     destination: Destination,
     now_ms: int,
 ) -> tuple[RecordsBuilder, int]:
-    """Packs as many dead letters as fit into one batch. Returns its builder, and the number of letters that lack their
-    value.
+    """Packs as many dead letters as fit into one batch. Returns the batch's builder, and the number of its dead letters
+    that lack the original value.
 
-    Each letter comes with the record to copy, the reason why that is missing, or None if the group copies nothing.
+    In `letters`, each dead letter is paired with the original record, with a string that says why the original is
+    missing, or with None if the group does not copy records.
     """
     builder, missing_count, size_max = RecordsBuilder(), 0, destination.max_message_bytes
     for letter, original in letters:

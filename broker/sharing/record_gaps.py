@@ -1,8 +1,9 @@
 """Finds the offsets among a log's batches that have no record to deliver to a share group.
 
 Compaction leaves gaps between batches and within them, and a transaction marker takes an offset. A batch's header shows
-that records are missing, but not which, so such a batch is decoded. An offset is given up only on the evidence of a
-batch whose checksum is right. Kafka delivers all these offsets, and relies on its Java client to report them as gaps.
+that records are missing, but not which, so such a batch is decoded. An offset counts as a gap only if a batch with a
+valid checksum shows that it has no record. Kafka delivers all these offsets, and relies on its Java client to report
+them as gaps.
 """
 
 from __future__ import annotations

@@ -48,12 +48,18 @@ class Run(msgspec.Struct, gc=False, eq=False):
     state: RecordState
     delivery_count: int
     batch: range
-    """The offsets that first came into flight together with this run. They are redelivered together, too."""
+    """The range of offsets that was first delivered together with this run.
+
+    The offsets in that range are also redelivered together.
+    """
     member_id: str = ""
     acquired_ms: int = 0
     lock_end_s: float = 0.0
     max_records: int = 0
-    """The record limit of the fetch that last acquired this run. The three fields above describe the same delivery."""
+    """The record limit of the fetch that last acquired this run.
+
+    `member_id`, `acquired_ms` and `lock_end_s` describe the same delivery.
+    """
     due_s: float | None = None
     """When the postponed run becomes available; None if it is not postponed."""
     is_rejected: bool = False

@@ -1,7 +1,7 @@
 """Share sessions: the partitions that a member fetches from this broker, and the epoch of its next request.
 
-Epoch 0 opens a session and replaces an earlier one of the member, whose locks stay. Epoch -1 closes it, and so does the
-end of the connection that opened it. Counterpart: ShareSession, ShareSessionCache.
+Epoch 0 opens a session and replaces the member's previous session, but keeps the member's record locks. A session is
+closed by epoch -1, or when the connection that opened it ends. Counterpart: ShareSession, ShareSessionCache.
 """
 
 from __future__ import annotations

@@ -26,8 +26,10 @@ class ShareSettings(NamedTuple):
     """The name of the group's dead letter topic; empty if it has none."""
     copies_records: bool = False
     is_strict: bool | None = None
-    """Whether members get at most `max_records` records per fetch. With None, a partition becomes strict once a lock
-    expires on more records than the member asked for.
+    """Whether members get at most `max_records` records per fetch.
+
+    None means automatic: a partition switches to the strict limit once a lock expires on a fetch that had acquired more
+    records than the member asked for.
     """
     backoff_ms: int = 0
     backoff_max_ms: int = 300_000

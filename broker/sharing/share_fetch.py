@@ -1,7 +1,8 @@
-"""One ShareFetch: it acquires records of its partitions in their order, or waits until it can.
+"""Serves one ShareFetch request: acquires records from its partitions in order, or waits until some are available.
 
-It ends with the first records, when its time is up, or when it has no partition left to wait for. It acquires nothing
-before the partitions have `min_bytes` together, so no lock runs while it waits. Counterpart: DelayedShareFetch.
+The fetch completes when it has acquired records, when it times out, or when no partition is left to wait for. It
+acquires nothing until the partitions together have `min_bytes`, so that no lock timeout runs while it waits.
+Counterpart: DelayedShareFetch.
 """
 
 from __future__ import annotations

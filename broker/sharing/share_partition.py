@@ -1,13 +1,14 @@
 """A share partition: one partition as one share group consumes it. This module does the I/O for its records in flight.
 
-It loads their state from the share coordinator, finds records in the log, writes changes back, and keeps one timer for
-all locks and postponed records. Waiting fetches are served in the order of their arrival, and only while there are
-records: an append does not wake a hundred idle workers. A share partition lives no longer than the leadership that
-loaded it. After `close` it does nothing more. Counterpart: SharePartition.
+It loads the records' delivery state from the share coordinator, finds records in the log, writes changes back, and
+keeps one timer for all locks and postponed records. Waiting fetches are served in the order of their arrival, and only
+while there are records: an append does not wake a hundred idle workers. A share partition lives no longer than the
+leadership that loaded it. After `close` it does nothing more. Counterpart: SharePartition.
 
-A new group's start offset comes from `share.auto.offset.reset`. The leader stores it as soon as a record is there to be
-delivered or delayed, when the last worker leaves, or after a worker has waited for 10 s. On a node without the store of
-a tiered topic, a group that would start in remote storage gets KAFKA_STORAGE_ERROR, and skips nothing.
+A new group's start offset comes from `share.auto.offset.reset`. The leader stores that offset as soon as there is a
+record to deliver or delay, when the last worker leaves, or after a worker has waited for 10 s. If the start offset is
+in remote storage and this node has no access to the store, the group gets KAFKA_STORAGE_ERROR instead of skipping those
+records.
 """
 
 from __future__ import annotations
@@ -64,8 +65,10 @@ VERIFY_INTERVAL_S: Final = 5.0
 replaced.
 """
 IDLE_START_STORE_S: Final = 10.0
-"""How long a new group waits for a first record before it stores its start offset anyway. Kafka shows no offset
-until the first record, and skips all records that arrive between a change of leader and the group's next fetch.
+"""How long a new group waits for a first record before it stores its start offset anyway.
+
+Kafka stores none until the first record arrives. If the leader changes before then, it skips all records written
+between that change and the group's next fetch.
 """
 START_STORE_RETRY_S: Final = 1.0
 _TICK_S: Final = 0.001
@@ -266,8 +269,10 @@ class SharePartition:
     def verify_state(self, *, is_urgent: bool) -> None:
         """Closes the share partition if a seek, or the deletion of the group, has replaced its stored state.
 
-        The coordinator does not tell the leader, and the open connection of a dead member keeps the share partition
-        loaded. With `is_urgent`, nothing is delivered until the coordinator has responded."""
+        The check is needed because the coordinator does not notify the leader of such changes, and a dead member's open
+        connection can keep the share partition loaded. With `is_urgent`, nothing is delivered until the coordinator has
+        responded.
+        """
         if self._records is None or not (is_urgent or self._context.clock.monotonic() >= self._verify_due_s):
             return
         self._is_paused |= is_urgent
@@ -308,7 +313,8 @@ class SharePartition:
         """Stores the start offset before an idle share partition closes, if none is stored yet. Returns whether a write
         has begun.
 
-        Otherwise `latest` would skip the records that arrive while a group that has had no delivery is away.
+        Without a stored offset, `share.auto.offset.reset=latest` would skip the records that arrive before the group
+        returns.
         """
         if self._is_start_stored or self._has_tried_at_end or self._records is None or self.failure is not None:
             return False

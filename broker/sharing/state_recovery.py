@@ -3,11 +3,11 @@
 The state and the records are in different logs. A power failure or an unclean election can truncate the records and
 leave the state. New records then get offsets that count as done, and Kafka never delivers them.
 
-The log end does not show this once it has grown again, but leader epochs do. The state has the epoch of the last leader
-that used it, and that leader cannot have delivered a record of a later epoch. Where the epochs are ambiguous, the
-losses that the controller has stored decide.
+Once the log has grown again, its end offset no longer reveals the loss, but the leader epochs do. The stored state has
+the epoch of the last leader that used it, and that leader cannot have delivered a record from a later epoch. If the
+epochs are inconclusive, the data losses that the controller has recorded are used.
 
-The repair waits for a worker's fetch, and the lag is too low until then.
+The repair happens only when a worker fetches from the partition. Until then, the reported lag is too low.
 """
 
 from __future__ import annotations
@@ -99,8 +99,10 @@ def _end_of(stored: StateResult) -> int:
 
 
 def _repair_calls(stored: StateResult, leader_epoch: int, end_offset: int) -> list[Call]:
-    """Returns the calls that cut the stored state back to `end_offset`. Only an initialization can move the position
-    back. If the write after it is lost, records are delivered twice.
+    """Returns the calls that cut the stored state back to `end_offset`.
+
+    There are two, because only `Initialize` can lower the start offset, and a `Write` must then restore the remaining
+    state. If that write is lost, records are delivered twice.
     """
     start_offset = min(stored.start_offset, end_offset)
     kept: list[StateBatch] = [
