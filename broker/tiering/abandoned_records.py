@@ -1,8 +1,8 @@
 """Finds the records that became unreadable when the operator accepted a new object store in place of the old one.
 
-Their segments are still recorded, so the log starts before them, and its consumers get errors there. The objects may
-yet be copied over from the old store, so nothing is trimmed here: `doctor` names the command. Lost segments that the
-disk still has are copied again (`lost_copies.py`).
+The metadata still lists their segments, so the log start offset is below them, and consumers get errors when they reach
+them. The objects might still be copied over from the old store, so this module deletes nothing. `doctor` suggests the
+command that trims the log. Lost segments that the disk still has are copied again (`lost_copies.py`).
 """
 
 from __future__ import annotations
@@ -62,7 +62,10 @@ class AbandonedRecords:
         return False
 
     async def _skip_unreadable(self, replica: Replica, offset: int) -> int:
-        """Returns the first readable offset from `offset` on within the next few remote segments, or else their end."""
+        """Returns the first readable offset at or after `offset`.
+
+        It checks only a few remote segments. If all of them are unreadable, it returns the offset after the last one.
+        """
         for each in (await self._verify(replica, offset)).unreadable:
             if each.first_offset <= max(offset, replica.log.log_start_offset):
                 offset = each.last_offset + 1

@@ -1,14 +1,14 @@
-"""The disk cache of remote segments. A block is a megabyte or a few of a segment, decompressed and decrypted.
+"""The disk cache of remote segments. It holds decompressed and decrypted blocks of one or a few megabytes each.
 
-Each block is a file without a name, on the disk of a log directory. So responses are file ranges for `sendfile`,
-eviction only drops a reference while senders keep theirs, and a crash leaves nothing to clean up.
+Each block is a file without a name, on the disk of a log directory. This has three benefits. Responses can use
+`sendfile`, an evicted block stays readable for responses that still use it, and a crash leaves nothing to clean up.
 
 Most remote data is read once, by a consumer that replays a topic. So a block that a consumer has passed is evicted
 soon, usually before the kernel has written it to the disk. Only a block that is then downloaded again stays for as
 long as it fits (the 2Q policy).
 
-Blocks are downloaded 8 MiB ahead of a consumer. A cache below 16 MiB has smaller blocks, and so makes more requests.
-One below 8 KiB, such as 0, keeps a single block of full size, and serves one read at a time.
+Blocks are downloaded 8 MiB ahead of a consumer. A cache below 16 MiB has smaller blocks, and so makes more requests. A
+cache below 8 KiB, including a size of 0, keeps a single block of full size, and serves one read at a time.
 """
 
 from __future__ import annotations
@@ -31,7 +31,11 @@ _TEMPORARY_NAME: Final = ".remote-block-{node_id}.tmp"
 _FREE_SPACE_SHARE: Final = 4
 """The divisor that limits the cache to a quarter of the disk space that the logs leave free."""
 _HELD_SHARE: Final = 0.5
-"""The fraction of the cache that running and unfetched reads may reserve. The rest keeps partly read blocks."""
+"""The fraction of the cache that may be reserved for remote reads that are running, or whose results no fetch has taken
+yet.
+
+The rest is for blocks that consumers are still reading.
+"""
 PASSED_BLOCKS: Final = 8
 """How many blocks stay cached after a consumer has read past them, for other consumers close behind."""
 

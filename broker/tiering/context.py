@@ -28,11 +28,15 @@ class Guards(Protocol):
         """Whether this broker may copy, expire and delete remote segments at all."""
 
     def may_delete(self, segment: RemoteSegment) -> bool:
-        """Whether the objects of a segment may be removed now. It entered DELETE_STARTED at `event_timestamp_ms`."""
+        """Whether the objects of a segment may be removed now.
+
+        The segment's `event_timestamp_ms` is the time at which it entered DELETE_STARTED.
+        """
 
     def earliest_ms(self) -> int:
-        """Returns the earliest timestamp to give a deletion, so that a slow clock cannot shorten the wait in
-        `may_delete`.
+        """Returns the earliest timestamp that a DELETE_STARTED event may have.
+
+        Without this bound, a clock that runs behind would shorten the waiting period that `may_delete` enforces.
         """
 
     def damaged_segments(self) -> Iterable[Uuid]:

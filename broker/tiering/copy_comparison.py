@@ -1,4 +1,4 @@
-"""Compares a leader's local records with their remote copies, which a replica with other records has uploaded."""
+"""Compares a leader's local records with the copies in remote storage, which a diverged replica may have uploaded."""
 
 from __future__ import annotations
 
@@ -27,7 +27,8 @@ LOAD_POLL_S: Final = 0.2
 def find_readable_end(segment: RemoteSegment, lineage: Lineage) -> int:
     """Returns the offset up to which a remote segment's records could be served in place of the local log's.
 
-    Consumers get only records with the log's leader epochs, but a restore prefers the segment with the highest epoch.
+    Consumers get only the records whose leader epochs match the local log. But a restore prefers the segment with the
+    highest epoch, so a segment with a later epoch counts in full.
     """
     last_offset = min(segment.end_offset, lineage.end_offset - 1)
     epoch = lineage.epoch_at(last_offset)

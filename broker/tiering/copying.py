@@ -2,9 +2,9 @@
 
     check the batches -> write COPY_STARTED -> upload -> write COPY_FINISHED -> the reader applies it -> local retention
 
-So the metadata names every object before it exists, and a local segment outlives the record of its copy. No copy starts
-while the check of the store fails, or with records in which the replicas may differ. `failed_copies.py` limits the
-attempts, and `deletion.py` removes their remains.
+Because of this order, the metadata lists every object before it exists, and a local segment is deleted only after its
+copy is recorded. No copy starts while the store's health check fails, or for records at which the replicas may differ.
+`failed_copies.py` limits the attempts, and `deletion.py` removes the objects of failed ones.
 
 Counterpart: RemoteLogManager.RLMCopyTask.
 """

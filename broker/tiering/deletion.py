@@ -2,12 +2,14 @@
 
     raise the log start offset -> write DELETE_STARTED -> remove the objects -> write DELETE_FINISHED
 
-The partition's leader does this. For a deleted topic, the leader of its partition of `__remote_log_metadata` does. All
-progress is in that topic, so another broker continues after a failure. The store is never listed: only objects that
-this cluster's metadata names are removed, and other clusters may share the prefix.
+The partition's leader does this. For a deleted topic, it is done by the leader of the `__remote_log_metadata` partition
+that holds the topic's events. All progress is stored in `__remote_log_metadata`, so another broker continues after a
+failure. The store is never listed: only objects that this cluster's metadata names are removed, and other clusters may
+share the prefix.
 
-A failed copy goes once another has its records and twice `barnabas.tiered.failed.copy.delete.delay.ms` has passed,
-because a write that timed out may still arrive. With a backup, all segments also stay for its window.
+A failed copy is deleted once another copy has its records, and twice `barnabas.tiered.failed.copy.delete.delay.ms` has
+passed. The delay is needed because a write that timed out may still arrive. If the cluster has a backup, segments are
+also kept for as long as the backup may need them.
 
 Counterpart: RemoteLogManager.RLMExpirationTask and deleteRemoteLogPartition, which makes a single attempt.
 """
@@ -187,8 +189,8 @@ class SegmentDeleter:
     async def _abandoned(self, key: PartitionKey, replica: Replica | None) -> list[RemoteSegment]:
         """Returns the next remote segments to delete for a topic that is deleted or no longer tiered.
 
-        This broker's image may be older than the segments. So they are listed first, and the image is checked once it
-        is known to be newer.
+        This broker's cluster metadata may be older than those segments, and so wrongly lack their topic. So the
+        segments are listed first, and the topic is checked again after the metadata has caught up.
         """
         state = self._metadata.state.partition(*key)
         segments = _first_batch(chain(state.finished, state.copying.values()))

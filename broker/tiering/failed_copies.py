@@ -1,7 +1,7 @@
-"""Remembers why the copies of a partition fail, and keeps its attempts from filling the metadata.
+"""Remembers why a partition's segment copies fail, and limits the number of failed attempts in the remote log metadata.
 
-Each attempt is recorded with a new id, because a write that timed out may still land. After ATTEMPTS_MAX failures of
-one segment, the oldest id is used again, once its writes can no longer land.
+Each attempt normally gets a new segment id, because an upload that timed out may still complete later. After
+ATTEMPTS_MAX failures for one segment, the oldest attempt's id is reused, once its uploads can no longer complete.
 """
 
 from __future__ import annotations

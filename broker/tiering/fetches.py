@@ -1,13 +1,13 @@
 """The remote reads of Fetch requests.
 
 A fetch never waits for the store itself. It starts a read, and treats the partition as one without data. The read
-outlives the fetch, and its result is kept for the same or a later one. So other partitions are not delayed, and a
+outlives the fetch, and its result is kept for the same or a later fetch. So other partitions are not delayed, and a
 consumer makes progress however slow the store is. Apache Kafka discards a result that comes after
 remote.fetch.max.wait.ms.
 
-A result holds blocks on the disk, which count against the cache's size. If other reads wait for that space, a result
-is dropped once its consumer seems gone: it has not asked for twice as long as it has ever paused. A slow consumer
-loses its first result that way, but asks again, and its pause is then known.
+A result holds blocks on the disk, which count against the cache's size. If other reads wait for that space, a result is
+dropped once its consumer seems gone: that is, when the consumer has been silent for twice its longest known pause
+between fetches. A slow consumer loses its first result this way, but its next fetch reveals how long it pauses.
 
 Counterpart: DelayedRemoteFetch, RemoteLogReader.
 """
@@ -32,14 +32,19 @@ PAUSE_MIN_S: Final = 2.5
 PAUSE_MAX_S: Final = 900.0
 """The upper limit for a consumer's estimated pause between fetches. `PAUSE_MIN_S` is the lower limit."""
 TAKEN_EXPIRY_S: Final = 1.0
-"""How long a result is kept after a fetch has used it. A fetch reads all its partitions again if one has to wait for
-the disk.
+"""How long a result is kept after a fetch has used it.
+
+The same fetch may need it again, because a fetch rereads all its partitions after one of them has waited for the disk.
 """
 SWEEP_S: Final = 1.0
 KNOWN_MAX: Final = 20_000
-"""The limit for each of three counts: waiting reads, unused results, and remembered pauses of consumers."""
+"""The maximum number of waiting reads.
+
+The same limit applies separately to finished reads that no fetch has used, and to dropped reads whose consumer's pause
+is remembered.
+"""
 BLOCKS_PER_READ: Final = 2
-"""The cache blocks reserved for a running read. It holds its first batch, which may cross a block boundary."""
+"""The cache blocks reserved for a running read. A read must hold its first batch, which may cross a block boundary."""
 BATCHED_ABOVE: Final = 32
 BATCH_S_PER_READ: Final = 0.0002
 BATCH_MAX_S: Final = 0.2

@@ -1,14 +1,14 @@
 """Deletes the local segments of a tiered log, once this broker has itself found their copies in its store.
 
-The record of a copy proves only that one broker once wrote to its own store. The objects may be gone by now, or this
-broker may have another store or no permission to read. So every replica checks each copy just before it deletes its
-segment, and waits for no other broker. If a copy is missing or wrong, the leader copies the segment again. The first
-copy stays recorded, because it may only be in another store.
+The metadata entry for a copy proves only that some broker once uploaded it to the store in its own configuration. The
+objects may be gone by now, or this broker may have another store or no permission to read. So every replica checks each
+copy just before it deletes its segment, and waits for no other broker. If a copy is missing or wrong, the leader copies
+the segment again. The first copy stays in the metadata, because it may still exist in another store.
 
-Local retention also closes an active segment that is past its limit. A copied segment with a timestamp in the future
-leaves the disk by the age of its file.
+Local retention also closes an active segment that is past its limit. If a copied segment has a timestamp in the future,
+its age is taken from the file's modification time instead.
 
-Apache Kafka checks no copy: it deletes by the record alone.
+Apache Kafka does not check the copies, and relies on the metadata alone.
 """
 
 from __future__ import annotations

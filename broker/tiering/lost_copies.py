@@ -1,7 +1,8 @@
 """Makes a leader copy a segment again if the store has lost it, while the disk still has it.
 
-The backup's checks and `topic verify` name such copies. The leader reads each one itself, because the report may be
-old, or be of a broker that sees another store. The lost copy stays recorded; readers use the one that they can read.
+The backup's checks and `topic verify` report lost copies. The leader confirms each report by reading the copy itself,
+because the report may be outdated, or come from a broker that uses another store. The lost copy stays in the metadata,
+and readers use whichever copy is readable.
 """
 
 from __future__ import annotations
@@ -38,8 +39,9 @@ class LostCopies:
         self._on_found = on_found
         self._suspects: dict[Replica, set[Uuid]] = {}
         self._lost: dict[Replica, set[Uuid]] = {}
-        """The ids of each leader's remote segments that are confirmed lost. Like `_suspects`, it has only segments that
-        are still on the local disk.
+        """The ids of each leader's remote segments that are confirmed lost.
+
+        It lists only segments that are still on the local disk.
         """
         self.queue = WorkQueue("a check of lost remote segments", self._step, lambda: CONCURRENCY)
 

@@ -3,8 +3,8 @@
 A write returns once the broker's own reader has applied it, so the state never holds anything uncommitted. A write that
 is retried may be stored twice, even after later ones; the state ignores such records.
 
-The topic ignores `compact` in `cleanup.policy`. Its records are synced to disk before they count, so a power failure
-cannot lose the record of a copy whose local segment is gone.
+The topic ignores `compact` in `cleanup.policy`. Its records are synced to disk before they are committed, so a power
+failure cannot lose the metadata of a copy whose local segment has been deleted.
 
 Counterpart: TopicBasedRemoteLogMetadataManager, ProducerManager, RemoteLogMetadataTopicPartitioner.
 """

@@ -25,7 +25,10 @@ class ByteQuota:
         self._burst_s = (samples - 1) * sample_s
         self._clock = clock
         self._used = 0.0
-        """The bytes transferred that the rate limit has not paid off yet, as of `_updated_s`."""
+        """The token bucket's fill level at `_updated_s`, in bytes.
+
+        Each transfer adds to it, and it drains at the rate limit.
+        """
         self._updated_s = clock.monotonic()
         self._throttle_times = Average()
 

@@ -85,7 +85,11 @@ class RemoteParts:
             await advance_log_start(replica, replica.state.leader_epoch, part.start_offset)
 
     def report(self, other_gaps: dict[str, str]) -> None:
-        """Forgets the logs that are gone, and reports the problems of the ones that this broker leads."""
+        """Reports the gaps and unreferenced remote segments of the logs that this broker leads, together with
+        `other_gaps`.
+
+        It also drops the inspections of logs that are stopped or no longer tiered.
+        """
         self._inspections = {
             replica: found
             for replica, found in self._inspections.items()

@@ -49,8 +49,10 @@ class KnownProducers(NamedTuple):
 def collect_files(
     log: Log, segments: Sequence[Segment], lineage: Lineage, known: KnownProducers | None
 ) -> SegmentFiles:
-    """Collects the data and indexes to upload for one segment. `segments` runs from the log's first segment to the one
-    after it, so it is `segments[-2]`.
+    """Collects the data and indexes to upload for one segment.
+
+    The segment to upload is `segments[-2]`: the list starts with the log's first segment, and ends with the successor
+    of the one to upload.
     """
     segment, end_offset = segments[-2], segments[-1].base_offset
     producers = _producers_at_end(log, segments, known)

@@ -1,7 +1,7 @@
 """Finds batches in one remote segment, by offset or by timestamp.
 
-The segment's index leads near the batch, and the batch headers in the cached blocks lead to it. A reader serves one
-request. Counterpart: RemoteLogManager.read and lookupTimestamp.
+A search looks up a nearby position in the segment's index, and then follows the batch headers in the cached blocks.
+Each reader serves one request. Counterpart: RemoteLogManager.read and lookupTimestamp.
 """
 
 from __future__ import annotations
@@ -76,7 +76,8 @@ class SegmentReader:
 
         Only the first batch is waited for; the others are included if they are cached. All batches end below
         `end_offset`, so the slice may be empty. Returns None if the segment ends before `offset`. Batches without
-        records are skipped at the start, because a response with only those lets no client like KafkaJS advance.
+        records are skipped at the start, because clients such as KafkaJS do not advance if a response has only empty
+        batches.
         """
         # A read that finds nothing cached may be a single lookup, so only the next one downloads ahead.
         is_sequential = self._blocks.cached(self._index.lookup(offset) // self._blocks.block_bytes) is not None
@@ -160,8 +161,8 @@ class SegmentReader:
     async def _skip(self, batch: _Batch, limit: int, offset: int, timestamp: int = 2**63) -> int:
         """Skips many small batches with one read, as a fast path for searches between two index entries.
 
-        Returns the position at which the search continues: the end of `batch`, or the start of a later batch. No batch
-        up to that later one reaches `offset` or `timestamp`, or extends beyond the position `limit`.
+        Returns the position at which the search continues, which is the end of `batch` or the start of a later batch.
+        It never skips a batch that reaches `offset` or `timestamp`, or that extends beyond the position `limit`.
         """
         block_bytes = self._blocks.block_bytes
         end = min(batch.end + _SKIP_BYTES, batch.position - batch.position % block_bytes + block_bytes, limit)

@@ -1,11 +1,13 @@
-"""Keeps copies and deletions out of a store that is not the cluster's, such as an empty mount point.
+"""Prevents copies and deletions in a store that is not this cluster's, such as an empty mount point.
 
-The store has an object with a random id, which each broker remembers. A store with another id, or none, is the
-cluster's all the same in three cases:
+The store contains an object with a random id, and each broker remembers that id. If the store has another id or none,
+it is still accepted as the cluster's store in three cases:
 
-- It has the newest recorded segment. A broker that remembers no store is content with any of a few recorded ones.
-- No segment is recorded, and the store has an id or the broker remembers none.
-- The operator has accepted it. The id in that command fits one replacement, so the setting may stay.
+- It has the newest segment that the remote log metadata lists. For a broker that remembers no id, any segment from a
+  small sample is enough.
+- The metadata lists no segments, and either the store has an id or the broker remembers none.
+- The operator has accepted it with `barnabas.tiered.accept.store`. That setting names one specific replacement, so it
+  can safely stay set.
 
 Apache Kafka has no counterpart.
 """
@@ -70,8 +72,8 @@ class StoreIdentity:
     def may_be_right(self) -> bool:
         """Whether the store may be this cluster's, so that copies and deletions may be tried.
 
-        It is also False while a broker that remembers no store waits for the recorded segments to load, which does not
-        count as a failed copy.
+        It is also False while a broker that has not yet stored a store id is loading the remote log metadata. That wait
+        does not count as a failed copy.
         """
         return not self.problem and (bool(self._known.store.id) or self._metadata.is_complete or not self._is_in_doubt)
 

@@ -21,8 +21,10 @@ from storage.remote.location import StoreLocation, parse_url
 from storage.remote.segment_format import KeyPair, SegmentFormat
 
 _BLOCK_BYTES_MAX: Final = 1 << 20
-"""The largest size of a cache block, which is a consumer's usual fetch limit per partition. An uncached read waits for
-one block, and each partition keeps one.
+"""The maximum size of a cache block. It equals a consumer's usual fetch limit per partition.
+
+Larger blocks would slow down uncached reads, which wait for a whole block, and use more cache, since each partition
+being read keeps one.
 """
 _BLOCKS_MIN: Final = 16
 """The minimum number of blocks that the cache holds. A small cache uses smaller blocks to achieve that."""
