@@ -8,12 +8,13 @@
     /stop-intent    the same, after it has noted the intent to stop
         seconds=N                       how long the intent lasts; 0 withdraws it
 
-The check reserves nothing, so two nodes that ask at the same time may both get 200. To prevent that, each announces
-its intent first, then reads that of the others, and asks about all nodes that have one. At least one of two then sees
-the other (`ops/helm/barnabas/files/pre_stop.py`). An intent changes nothing else.
+The check reserves nothing, so two nodes that ask at the same time may both get 200. To prevent that, each node first
+announces its intent to stop, then reads the other nodes' intents, and then asks `/can-stop` about all nodes that intend
+to stop. Of two nodes that do this at once, at least one sees the other (`ops/helm/barnabas/files/pre_stop.py`). An
+intent has no other effect.
 
 The node itself needs Describe on the cluster. A dedicated controller has no credentials for brokers, so it can answer
-for one only if the brokers have a PLAINTEXT listener.
+for a broker only if the brokers have a PLAINTEXT listener.
 """
 
 from __future__ import annotations

@@ -27,7 +27,10 @@ gauges.
 OF_SENSORS: Final = frozenset({"Produce", "Fetch", "Request", "ControllerMutation", "plugins"}) | {
     f"{copied}Replication" for copied in ("Leader", "Follower", "AlterLogDirs")
 }
-"""The types of Kafka sensors whose names have no hyphen."""
+"""The MBean types that are Kafka sensors although their names have no hyphen.
+
+Other sensors are recognized by the hyphen.
+"""
 ALL, USUAL = "all", "usual"
 """The values of metrics.names."""
 

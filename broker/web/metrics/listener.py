@@ -57,7 +57,10 @@ class SharedPage:
         self._clock = clock
         self._executor = executor
         self._page: asyncio.Task[Blocks] | None = None
-        """The build in progress. Only its waiters keep the finished page."""
+        """The task that is building the page, or None.
+
+        The finished page is not cached: only the requests that waited for it get it.
+        """
         self._next_page_s = 0.0
         self.waiting = 0
 
@@ -115,8 +118,8 @@ class MetricsListener:
     async def start(self) -> None:
         """Starts listening.
 
-        A port in use is fatal only if it was configured explicitly. Otherwise a second node on a host would need a
-        setting that Apache Kafka does not have.
+        A port in use is fatal only if it was configured explicitly. With the default port it only causes a warning, so
+        that a second node can run on the same host without a setting that Apache Kafka does not have.
         """
         host, port = self._config.metrics_host, self._config.metrics_port
         if port < 0:

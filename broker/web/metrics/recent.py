@@ -41,7 +41,10 @@ class RecentRate:
 
 
 class RecentMax:
-    """Tracks the maximum of a value over the last minute, given its maximum between each two scrapes."""
+    """Tracks the maximum of a value over the last minute.
+
+    Each scrape supplies the maximum since the previous scrape.
+    """
 
     __slots__ = ("_seen",)
 
@@ -115,7 +118,10 @@ class ScrapeHistory:
         return self._rates[name].update(self.now_s, value)
 
     def maximum(self, name: str, value: float) -> float:
-        """Returns the largest value of the last minute. `value` is the largest since the last page."""
+        """Returns the maximum of the metric `name` over the last minute.
+
+        `value` is its maximum since the previous scrape.
+        """
         return self._maxima[name].update(self.now_s, value)
 
     def add_quantiles(

@@ -143,7 +143,10 @@ def _add_api(samples: Samples, earlier: ScrapeHistory, name: str, lowest: int, a
 
 
 def _pauses(all_stats: list[RequestStats], requests: int) -> DurationHistogram:
-    """Returns the throttle times of these requests, with zero for the unthrottled ones."""
+    """Returns a histogram of the throttle times of `requests` requests.
+
+    Requests that were not throttled count as zero.
+    """
     throttled = [stats.throttled for stats in all_stats if stats.throttled is not None]
     pauses = _sum([DurationHistogram(), *throttled])
     pauses.counts[0] += requests - pauses.count

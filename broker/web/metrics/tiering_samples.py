@@ -1,4 +1,7 @@
-"""Metrics of tiered storage. Only a broker with an object store has them; sizes and lags are those of its leaders."""
+"""Metrics of tiered storage, for a broker that has an object store.
+
+Sizes and lags cover the partitions that it leads.
+"""
 
 from __future__ import annotations
 
