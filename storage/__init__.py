@@ -21,8 +21,9 @@ How the log survives a crash:
   removes that mark before it touches a log.
 - After an unclean shutdown, recovery reads every log from its recovery point, checks the batches, truncates after the
   last valid one, and rebuilds indexes, producer state and leader epochs.
-- Missing offsets are legal in every log, because Apache Kafka may have compacted it. A segment has a mark until it is
-  synced, and that mark tells a torn end from such a gap. A time index without its segment tells a lost file.
+- Missing offsets are legal in every log, because Apache Kafka may have compacted it. A rolled segment is marked as
+  unsealed until it is synced, so recovery can tell a torn write from a compaction gap. A time index without its segment
+  shows that the segment's file was lost.
 - Logs that the metadata does not know are renamed to `...-stray` and kept. Foreign files and folders are left alone
   (log_folders.py).
 """

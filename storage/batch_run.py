@@ -1,11 +1,12 @@
 """The fast path for many small batches: checks and indexes consecutive batches in C, for recovery, followers and
 backups.
 
-A run consists of intact batches of the current format and of one leader epoch, whose offsets ascend. It ends before any
-other batch, which the caller's general path then judges.
+A run consists of intact batches of the current format and of one leader epoch, whose offsets ascend. The run ends
+before the first batch that does not qualify, which the caller handles on its general path.
 
-The C code has none of the producer rules. It only leaves out the batches that cannot affect the producer state: of a
-producer's consecutive data batches, the first may begin a transaction and the last five are remembered.
+The C code does not check producer sequences or epochs. It only filters out batches that cannot affect the producer
+state. Of a producer's consecutive data batches, it keeps the first, which may begin a transaction, and the last five,
+which the state remembers.
 """
 
 from __future__ import annotations

@@ -74,8 +74,11 @@ def find_batch(file: File, position: int, end: int, offset: int, wait: bool, nam
 
 
 def end_of_batches(file: File, position: int, end: int, next_offset: int) -> tuple[int, int]:
-    """Follows the headers from the batch at `position` up to `end`. Returns the next offset, which is `next_offset` if
-    there is no batch, and where the last whole batch ends."""
+    """Follows the headers from the batch at `position` up to `end`.
+
+    Returns the offset after the last complete batch, and the file position where that batch ends. Without any complete
+    batch, it returns `next_offset` and `position`.
+    """
     while position < end:
         data = read_range(file, min(_SEARCH_BYTES, end - position), position)
         start = 0
@@ -95,10 +98,11 @@ def end_of_batches(file: File, position: int, end: int, next_offset: int) -> tup
 
 
 def end_of_first_record(file: File, position: int, end: int, offset: int, wait: bool) -> int | None:
-    """Returns the end of the first batch from `position` on that surely has a record at or after `offset`. Returns None
-    if no such batch ends by `end`. `wait` is as for `find_batch`.
+    """Returns the end position of the first batch from `position` on that certainly has a record at or after `offset`.
 
-    The first transaction markers are passed over, but not a long run of them, which compaction can leave.
+    Returns None if no such batch ends by `end`. Without `wait`, it raises BlockingIOError instead of waiting for the
+    disk. Transaction markers near `position` do not count as records. Later markers do, which limits the search if
+    compaction has left a long run of them.
     """
     markers_end = position + _SEARCH_BYTES
     while end - position >= HEADER_BYTES:

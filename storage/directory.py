@@ -8,13 +8,14 @@
 
 A folder is a log only if it has the files of one; see log_folders.py.
 
-Owns the map of partitions to logs over all directories; the metadata log is not among them. Starts no threads: blocking
-work is returned as a job, which the caller runs on an executor and completes on the owner's thread. Jobs of one
-directory that write its checkpoints (CheckpointJob, LoadJob) must run in the order they were made: one lane per
+`LogDirectories` maps partitions to logs across all directories, except for the metadata log. It starts no threads:
+blocking work is returned as a job, which the caller runs on an executor and completes on the owner's thread. Jobs of
+one directory that write its checkpoints (CheckpointJob, LoadJob) must run in the order they were made: one lane per
 directory.
 
-A checkpoint on disk must never be newer than the log it is read for: before a log is truncated below it, or recreated
-under an old name, it is rewritten (`checkpoint_before_truncation`, `begin_create`). So recovery may trust it.
+Recovery trusts the checkpoints, so a checkpoint on disk must never be ahead of its log. It is therefore rewritten
+before a log is truncated below the checkpointed offset (`checkpoint_before_truncation`), and before a log is created
+under the name of an earlier one (`begin_create`).
 
 A directory that fails goes offline with all its logs; the others continue. Kafka's counterpart: LogManager; KIP-112,
 KIP-858.
@@ -106,7 +107,10 @@ class LogDirectories:
         spaces: Mapping[str, DiskSpace] = MappingProxyType({}),
         new_uuid: Callable[[], Uuid],
     ) -> None:
-        """`spaces` maps the path of each directory that reserves disk space to its `DiskSpace`."""
+        """Creates the manager without opening the directories.
+
+        `spaces` maps the path of each directory that reserves disk space to its `DiskSpace`.
+        """
         self._files = files
         self._settings = LogSettings(OpenSegments()) if settings is None else settings
         self._new_uuid = new_uuid
@@ -173,8 +177,11 @@ class LogDirectories:
         self._remove_stale_marker(directory)
 
     def _remove_stale_marker(self, directory: LogDirectory) -> None:
-        """Removes the mark of a clean shutdown if the broker has run again since. A copy of a running node over an
-        older copy leaves it, and the logs would open without recovery."""
+        """Removes the clean shutdown marker if the broker has run again since it was written.
+
+        Such a marker remains when a running node's files are copied over an older copy. It would make the logs open
+        without recovery.
+        """
         marker = directory.file(checkpoints.CLEAN_SHUTDOWN)
         if self._files.exists(marker):
             epoch = checkpoints.decode_clean_shutdown(read_whole_file(self._files, marker))
@@ -634,10 +641,11 @@ class LogDirectories:
             raise storage_error(directory.path, e, f"reading {path}") from e
 
     def rename_for_future(self, topic_partition: TopicPartition) -> Callable[[], None]:
-        """Renames a log whose future log has caught up, to free its name (KIP-113). It can be read as before, and must
-        not grow any more. Returns a job that syncs this; `replace_with_future` follows, or `keep_current`.
+        """Renames a partition's current log, so that its caught-up future log can take the name (KIP-113).
 
-        A crash before the end leaves one log of this name, which is complete, and not two.
+        The renamed log stays readable, but must not be appended to. Returns a job that syncs the rename. Afterwards
+        call `replace_with_future`, or `keep_current` to undo it. A crash at any point leaves exactly one complete log
+        for the partition.
         """
         current, future = self.logs[topic_partition], self.future_logs[topic_partition]
         self.free_name(future)

@@ -79,13 +79,18 @@ class LogDirectory:
         self.is_checkpoint_due = False
         """Whether a checkpoint failed on a full disk, so that the files on disk are out of date."""
         self.gone: dict[TopicPartition, int] = {}
-        """Logs that are no longer here, but may still be in the checkpoint on disk, each with a number of its own. A
-        new log of the same name has to wait for a checkpoint without the old one."""
+        """The logs that have left this directory but may still be in the checkpoint on disk, each with a sequence
+        number.
+
+        A new log of the same name can be created only after a checkpoint without the old log has been written.
+        """
         self.gone_number = 0
         """The sequence number of the log that was last added to `gone`."""
         self.missing: dict[TopicPartition, tuple[int, int | None]] = {}
-        """Logs that had records at the clean shutdown and were not found at the start, each with its end offset and its
-        checkpointed start."""
+        """The logs that had records at the clean shutdown, but were not found at startup.
+
+        Each maps to its end offset and its checkpointed log start offset.
+        """
         self.missing_after_crash: dict[TopicPartition, int] = {}
         """The recovery points of the logs that were not found after a crash.
 
@@ -258,8 +263,7 @@ class LoadJob:
         checkpoint: CheckpointJob | None = None,
         is_old: bool = False,
     ) -> None:
-        """`is_old` says that the log was found when its directory was loaded, and that the directory was synced
-        then."""
+        """Creates the job. `is_old` means that the log already existed when its directory was loaded and synced."""
         self.directory = directory
         self.name = name
         self.log: Log | None = None
@@ -331,7 +335,10 @@ class LoadJob:
         )
 
     def _confirm_topic(self, manifest: LogManifest) -> bool:
-        """Returns whether the folder still has the manifest's topic. Restores an id that is missing or damaged."""
+        """Returns whether the folder's topic id matches the manifest.
+
+        A missing or damaged id is restored from the manifest.
+        """
         found, expected = None, manifest.topic_id
         with suppress(CorruptLogError):
             found = ensure_topic_id(self._files, self._path, None)

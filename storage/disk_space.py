@@ -52,7 +52,10 @@ class DiskSpace:
     )
 
     def __init__(self, files: Files, path: str, reserved_bytes: int = 0) -> None:
-        """`reserved_bytes` is the space to keep free. With 0, appends continue until the file system refuses them."""
+        """Creates the tracker.
+
+        `reserved_bytes` is the space to keep free. With 0, appends continue until the file system refuses them.
+        """
         self.path = path
         self.allowance = 0 if reserved_bytes else _UNCHECKED_BYTES
         """How many more bytes may be appended before `claim` has to measure the free space again."""

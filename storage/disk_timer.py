@@ -31,7 +31,7 @@ LONGEST_WINDOW_S: Final = 10.0
 class DiskTimer:
     """Measures how long the syncs and blocking writes in one log directory take.
 
-    Threads share it without a lock: each changes or copies a container in one step.
+    Threads share it without a lock, because every access to its containers is a single atomic operation.
     """
 
     def __init__(self, path: str, monotonic: Callable[[], float]) -> None:
@@ -45,7 +45,7 @@ class DiskTimer:
         self.oldest_native_sync_s: Callable[[], float] | None = None
         """A callback that returns the age of the oldest sync running in native code.
 
-        Whoever sets it also calls `add_sync`.
+        The code that sets this callback must also report its finished syncs with `add_sync`.
         """
 
     def time_write(self, write: Callable[[], T]) -> T:
@@ -79,8 +79,8 @@ class DiskTimer:
     def describe(self, responsive_s: float) -> DiskHealth:
         """Returns the disk's current latency figures.
 
-        The age of a pending call is capped at `responsive_s`, because a call only seems to hang while the process is
-        paused.
+        `responsive_s` is how long the process has been running without a stall. It caps the age of a pending call, so
+        that a paused process does not look like a hung disk.
         """
         started, syncs = self._started_s.copy(), self._syncs.copy()
         now_s = self._monotonic()

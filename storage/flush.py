@@ -8,8 +8,8 @@ unwritten pages and report success; the directory goes offline. After a recovery
 the recovered data back (rewrite.py).
 
 The job also writes the indexes of newly rolled segments, which would take too long on the event loop. Before the owner
-truncates or deletes such a segment, it excludes it from the job, so that stale indexes cannot overwrite their
-successors.
+truncates or deletes such a segment, it excludes the segment from the job, so that the job cannot overwrite newer index
+files with stale ones.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ class FlushJob:
         sync_topic_id: bool,
         unchecked: RewrittenData | None,
     ) -> None:
-        """`segments` holds pairs of a segment and whether it is sealed."""
+        """Creates the job. `segments` holds pairs of a segment and whether it is sealed."""
         self.offset = offset
         """The offset below which the log is on disk once `run` has finished."""
         self._files = files
@@ -102,11 +102,14 @@ class FlushJob:
             self._leader_epochs = None
 
     def run(self, synced_parents: set[str] | None = None) -> None:
-        """Syncs everything. Raises StorageError if anything could not be synced, and TransientStorageError if a file
-        that is written whole found no space.
+        """Syncs all of the job's files.
 
-        Jobs that were all made before the first of them runs can share `synced_parents`, and with it one sync of
-        their log directory."""
+        Raises StorageError if a sync fails, and TransientStorageError if the disk is too full to write an index or
+        another small file.
+
+        `synced_parents` collects the log directories that are already synced. Jobs that were all created before any of
+        them ran can share this set, so that their log directory is synced only once.
+        """
         synced_parents = set() if synced_parents is None else synced_parents
         try:
             self._run()
@@ -152,8 +155,9 @@ class FlushJob:
 
     @contextmanager
     def _rewriting(self) -> Iterator[None]:
-        """Turns a full disk into a transient error, around writes of files that the next flush can write again from
-        memory.
+        """A context manager that turns a full disk into a transient error.
+
+        Use it only around writes of files that the next flush can write again from memory.
         """
         try:
             yield

@@ -79,7 +79,7 @@ def _read(files: ReadableFiles, path: str) -> MetaProperties | None:
 
 
 def is_returnable(files: ReadableFiles, path: str) -> bool:
-    """Whether the directory can still be given back to a broker with ZooKeeper."""
+    """Whether the directory's migration from ZooKeeper can still be rolled back."""
     return files.exists(f"{path}/{MIGRATED_META_PROPERTIES}")
 
 

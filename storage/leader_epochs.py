@@ -3,10 +3,10 @@
 Followers use it to truncate, and consumers to detect a truncation (KIP-101, KIP-279, KIP-320). An epoch ends where the
 next one starts, the last one at the log's end. The start of the first entry moves up with the log start offset.
 
-State and rules only; flush.py writes `leader-epoch-checkpoint` from `entries` if they are `dirty`: with each flush,
-before the recovery point moves, so that all entries below the recovery point are on disk. Recovery rebuilds the others
-from the batches. Kafka's counterpart: LeaderEpochFileCache, which syncs the file at every new epoch instead, on the
-thread that appends.
+This module does no I/O. If the entries are `dirty`, the next flush writes them to `leader-epoch-checkpoint` before it
+advances the recovery point (flush.py). So all entries below the recovery point are on disk, and recovery rebuilds the
+later ones from the batches. Kafka's counterpart: LeaderEpochFileCache, which syncs the file at every new epoch instead,
+on the thread that appends.
 """
 
 from __future__ import annotations
@@ -112,8 +112,9 @@ class LeaderEpochs:
             self._on_change()
 
     def truncate_from_start(self, start_offset: int) -> None:
-        """Drops the epochs that end before the new log start offset, and moves the start of the epoch that contains
-        it up to it.
+        """Drops the epochs that end before the new log start offset.
+
+        The epoch that contains that offset then starts there.
         """
         slot = bisect_right(self._start_offsets, start_offset) - 1
         if slot < 0 or (slot == 0 and self._start_offsets[0] == start_offset):

@@ -73,9 +73,9 @@ def finished_among(leftovers: Sequence[str]) -> list[str]:
 def find_short_swaps(files: ReadableFiles, directory: str, finished: Sequence[str]) -> list[str]:
     """Returns the files of each `.swap` segment that ends earlier than the intact segment that it would replace.
 
-    A second copy of a running node can leave such a swap beside a segment into which compaction has since merged newer
-    records. If the swap is from a crash instead, all of its records are still in that segment. So discarding it loses
-    nothing in either case.
+    Such a swap can appear when a running node is copied twice into the same folder, and compaction has merged newer
+    records into the segment in between. It can also be left by a crash, and then the segment still has all of its
+    records. In both cases the swap can safely be discarded.
     """
     short = {name[:20] for name in finished if name.endswith(LOG + SWAP) and _is_short(files, directory, name)}
     return [name for name in finished if name[:20] in short]
@@ -129,8 +129,11 @@ def tidy(files: Files, directory: str, names: list[str]) -> list[str]:
 
 
 def remove_cleaned(files: Files, directory: str) -> None:
-    """Removes what an unfinished pass of compaction has left in the directory of a log that is in use. A .cleaned file
-    says that later .swap files are not finished, so none may be there when the next pass swaps its segments in."""
+    """Removes the `.cleaned` files of an unfinished compaction pass from the folder of a log that is in use.
+
+    At startup, a `.cleaned` file marks all later `.swap` files as unfinished. So none may be left when the next pass
+    swaps in its segments.
+    """
     with suppress(FileNotFoundError):  # The log has been deleted, or is on its way to another name.
         for name in leftovers_among(files, directory, files.list_dir(directory)):
             if name.endswith(CLEANED):
@@ -187,11 +190,12 @@ def _end_of_swap(files: ReadableFiles, directory: str, name: str) -> int:
 
 def split_overflowing(files: Files, directory: str, base_offsets: Sequence[int]) -> Iterator[list[str]]:
     """Splits each segment whose offset range exceeds the index limit of 2^31, and yields the names of its pieces. The
-    caller puts them in its place before it asks for the next. `base_offsets` are those of all segments, in order.
+    caller must swap the pieces in before it continues the iteration. `base_offsets` are those of all segments, in
+    order.
 
-    Compaction by Apache Kafka before 1.1 could merge such distant offsets into one segment (KAFKA-6264). Nothing
-    else makes such segments: an append rolls first. So only those that others follow are looked at, and of these
-    only the ones whose successor is far away.
+    Compaction by Apache Kafka before 1.1 could merge such distant offsets into one segment (KAFKA-6264). Appends never
+    create such segments, because they roll first. So a segment is checked only if the next segment's base offset is
+    more than 2^31 higher.
 
     The pieces are written as .cleaned files and become .swap files from the last to the first, so that a crash
     anywhere leaves either the old segment or all of the pieces; see log_loader.py. Kafka's counterpart:

@@ -30,10 +30,16 @@ class LogConfig(msgspec.Struct, frozen=True, kw_only=True):
     deletes_old_segments: bool = True
     """Whether cleanup.policy has `delete`."""
     is_tiered: bool = False
-    """Whether remote.storage.enable is set. The oldest segments may then be in remote storage only. A leader finds
-    them by the log start offset and the leader epochs, and deletes the ones that lie before either."""
+    """Whether remote.storage.enable is set.
+
+    The oldest segments may then be in remote storage only. The leader uses the log start offset and the leader epochs
+    to find its remote segments, and deletes those that lie before the log start offset or the first epoch.
+    """
     has_remote_store: bool = False
-    """Whether this node can use remote storage. Otherwise a tiered log keeps its start, its epochs and its segments."""
+    """Whether this node can use remote storage.
+
+    If it cannot, a tiered log must not advance its log start offset, or drop leader epochs or segments.
+    """
     local_retention_bytes: int = -1
     local_retention_ms: int = 604_800_000
     is_copy_disabled: bool = False

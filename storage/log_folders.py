@@ -62,10 +62,12 @@ def describe_foreign(files: ReadableFiles, path: str) -> str | None:
 
 
 def return_foreign_files(files: Files, renamed: str, original: str) -> bool:
-    """Moves the foreign files of a log that was just renamed back to their paths. Returns whether there are any.
+    """Moves users' files back to the original folder, after a log's folder was renamed. Returns whether there are any.
 
-    The log has to leave in one rename, because a part of it would be a damaged log after a crash. If this step fails or
-    is interrupted, the files stay in the renamed folder, where `remove_log_folder` spares them."""
+    The whole folder is renamed first, because moving the log's files one by one could leave a damaged log after a
+    crash. If this step fails or is interrupted, the files stay in the renamed folder, where `remove_log_folder` spares
+    them.
+    """
     try:
         foreign = foreign_names(files.list_dir(renamed))
         if foreign:

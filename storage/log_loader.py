@@ -103,7 +103,10 @@ class LogLoader:
         rewrite_from: int = 0,
         check_budget: CheckBudget = AFTER_FAILED_SYNC,
     ) -> None:
-        """`is_new` says that there is nothing in the directory yet. `Log.open` explains the other arguments."""
+        """Prepares to load a log.
+
+        `is_new` means that the directory is still empty. `Log.open` explains the other arguments.
+        """
         self._files = files
         self._directory = directory
         self._config = config
@@ -198,8 +201,11 @@ class LogLoader:
         return f"{self._directory}/{name}"
 
     def _list_unsynced_files(self) -> list[str]:
-        """Returns the names of the files that Linux may have written in the background. All others are synced as soon
-        as they are written."""
+        """Returns the names of the log's files that may have had unsynced writes, which Linux writes back in the
+        background.
+
+        All other files are synced as soon as they are written.
+        """
         names = self._files.list_dir(self._directory)
         # The segment that ends at the recovery point may have been rolled since the last flush.
         first = max((each for each in base_offsets_of(names) if each < self._recovery_point), default=0)
@@ -467,8 +473,8 @@ class LogLoader:
         """Syncs the log's folder if a segment begins at the recovery point, and the manifest does not know of that roll
         yet.
 
-        The next manifest lists the segment that ends there as closed. If the process died between the roll and the next
-        flush, a power failure could still lose the name of the new segment.
+        The next manifest will list the previous segment as closed, so the new segment's file name must be durable
+        first. It may not be, if the process died between the roll and the next flush.
         """
         rolled = {each.base_offset for each, following in pairwise(segments) if following.base_offset == recovery_point}
         if self._is_partition and rolled - dict(self._manifest.sizes).keys():

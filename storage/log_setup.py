@@ -93,16 +93,21 @@ def write_leader_epochs(files: Files, directory: str, epochs: LeaderEpochs) -> N
 
 
 def remote_end_offset(files: Files, directory: str) -> int | None:
-    """Returns the base offset of the first segment if the leader epochs begin before it, as those of a tiered log
-    do."""
+    """Returns the offset at which a tiered log's local segments begin, or None if the log has no remote part.
+
+    A remote part is recognized by leader epochs that begin before the first local segment.
+    """
     epochs = read_leader_epochs(files, directory)
     first = min(base_offsets_of(files.list_dir(directory)), default=0)
     return first if epochs is not None and epochs.begin_before(first) else None
 
 
 def rebuild_leader_epochs(epochs: LeaderEpochs, segments: Sequence[Segment], epoch_max: int = 2**31) -> None:
-    """Finds the epochs in the headers of all batches. They are marked as changed even if there are none, so that the
-    file is written and this happens only once."""
+    """Rebuilds the leader epochs from the headers of all batches, ignoring epochs above `epoch_max`.
+
+    If the log has any data, the epochs are marked as changed even if none were found. The file is then written, and the
+    next start need not repeat the scan.
+    """
     epochs.clear()
     for segment in segments:
         try:
@@ -115,9 +120,12 @@ def rebuild_leader_epochs(epochs: LeaderEpochs, segments: Sequence[Segment], epo
 
 
 def confirmed_start_offset(directory: str, checkpointed: int, epochs: LeaderEpochs) -> int:
-    """Returns the log start offset after a clean shutdown, which leaves the leader epochs beginning there.
+    """Returns the checkpointed log start offset after a clean shutdown, checked against the leader epochs.
 
-    The checkpoint has no checksum, and all replicas would delete the records below a wrong number."""
+    After a clean shutdown, the first leader epoch begins at the log start offset. If the checkpoint is higher, the
+    epoch's offset is returned instead. The checkpoint has no checksum, and a damaged value would make all replicas
+    delete records.
+    """
     earliest = epochs.earliest
     if earliest is None or checkpointed <= earliest.start_offset:
         return checkpointed

@@ -1,8 +1,8 @@
 """A byte range of a segment, which a log read returns instead of the bytes.
 
-The slice refers to the open file, so it stays valid when the segment is deleted, and when it is truncated merely comes
-out shorter. `read_nowait` is for the event loop; where it has None, the range is not in the page cache and `read`
-belongs on an executor. Kafka's counterpart: FileRecords.slice in a FetchDataInfo.
+The slice holds the open file, so it stays readable after the segment is deleted. If the segment is truncated, a read
+returns fewer bytes. On the event loop, use `read_nowait`. If that returns None, the range is not in the page cache, and
+`read` must run on an executor. Kafka's counterpart: FileRecords.slice in a FetchDataInfo.
 """
 
 from __future__ import annotations
@@ -35,9 +35,12 @@ class LogSlice:
         directory: str,
         suspect: Callable[[int], None] | None = None,
     ) -> None:
-        """`first_offset` is the base offset of the first batch. For an empty slice it is the requested offset, or the
-        end of the requested range if the log has no batch in it. The slice is in the segment with the given index in
-        `segments`, the log's segments at the time of the read. `suspect` is `ReadableLog.suspect`."""
+        """Creates a slice of the segment `segments[number]`. `segments` are the log's segments at the time of the read.
+
+        `first_offset` is the base offset of the first batch. For an empty slice it is the requested offset, or the end
+        of the requested range if the log has no batch in that range. `suspect` reports an offset whose segment may be
+        damaged.
+        """
         self.file = file
         self.position = position
         self.size = size

@@ -3,10 +3,10 @@
 Kafka's files do not show that a segment was deleted together with its indexes, or that a digit of a checkpoint has
 changed. A leader with such damage would make its followers delete their copies.
 
-The manifest is written with the checkpoints. It lists only synced segments, and the `.deleted` file of a segment stays
-until a manifest without it is on disk. So a listed segment without either file is lost, and a smaller one has lost its
-end. Apache Kafka and older releases do not update the manifest, so it counts only if the broker has not registered
-again since it was written.
+The manifest is written with the checkpoints. It lists only synced segments, and a deleted segment's `.deleted` file is
+kept until a manifest without that segment is on disk. So a listed segment that has neither a `.log` nor a `.deleted`
+file is lost, and one that is smaller than listed has lost its end. Apache Kafka and older releases do not update the
+manifest, so it is trusted only if the broker has not registered again since it was written.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     with_aborts: tuple[int, ...] = ()
     with_holes: tuple[int, ...] = ()
     without_end: tuple[int, ...] = ()
-    """The segments that have lost their end, which their remaining bytes do not show."""
+    """The segments that have lost their last batches. They are listed because the remaining bytes look intact."""
     replay_offset: int | None = None
     is_being_merged: bool = False
     """Whether a repair was merging another replica's batches into the log (`DamageState.is_being_merged`)."""

@@ -34,8 +34,8 @@ def is_other_file(first_id: str | None, second_id: str | None) -> bool:
 def _superblock_id(device: int) -> str | None:
     """Returns an id of the device's current ext4 or XFS mount, or None for other file systems.
 
-    Each such mount creates a sysfs folder with a new inode number. Unlike a mount id, that number outlasts the bind
-    mounts that containers and systemd make for each start.
+    The id is the inode number of the sysfs folder that each such mount creates. Unlike a mount id, it does not change
+    when a container or systemd makes a new bind mount for each start.
     """
     for kind in ("ext4", "xfs"):
         with suppress(OSError):

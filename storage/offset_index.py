@@ -2,12 +2,13 @@
 
     | relative offset int32 | position int32 |   8 bytes an entry, big-endian, both ascending
 
-An entry says that the batch which starts at `position` ends with base offset + relative offset. Lookups find the entry
-at or below an offset; the reader continues over the batches from there, so that any subset of entries is a correct
-index, and an empty one is merely slow.
+An entry gives the file position of a batch, and that batch's last offset relative to the segment's base offset. A
+lookup finds the entry at or below an offset, and the reader scans the batches from there. So any subset of the entries
+is a correct index, and an empty index is merely slow.
 
-This class holds entries in two integer arrays; paged_index.py keeps most of a segment's in the file instead. The arrays
-only grow, the offsets last, so a reader on another thread always finds whole entries. Kafka's counterpart: OffsetIndex.
+This class holds all entries in two integer arrays, whereas paged_index.py leaves most of them in the file. The arrays
+only grow, and an offset is appended after its position, so a reader on another thread always sees complete entries.
+Kafka's counterpart: OffsetIndex.
 """
 
 from __future__ import annotations

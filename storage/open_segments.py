@@ -1,9 +1,10 @@
 """Limits the file descriptors that a node's segments hold.
 
 Descriptors are scarce when one process serves thousands of logs, and clients need some too. Sealed segments open their
-files on a read, and the least recently used ones are closed; an open offset index counts like one of them. Opening
-again costs a few small reads, however large the segment is. Active segments keep their files while there are enough for
-all. Otherwise the earliest opened are closed, and reopened at the next append.
+files on a read, and the least recently used files are closed. An open offset index file counts against the same limit.
+Opening again costs a few small reads, however large the segment is. Active segments keep their files open while there
+are enough descriptors for all of them. Otherwise the files that were opened first are closed, and reopened at the next
+append.
 
 All logs of a node share one `OpenSegments`, which several threads use without a lock: every step is one dictionary
 operation, and a reader that holds the file of a released segment keeps it open (files.py). At worst, a race releases a

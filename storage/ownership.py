@@ -3,8 +3,8 @@
 People run `restore`, `format`, `fsck` and even `serve` with sudo, and the service's user could not open the files
 afterwards. Each file gets its owner as it is created, so an interrupted command leaves usable files too.
 
-The folder's owner may have put links there. So an existing file never changes its owner, and the new owner is read from
-the descriptor of the folder that the file is really created in.
+The folder's owner could use symbolic links to trick root into giving away other files. So the owner of an existing file
+is never changed, and a new file's owner is read from the descriptor of the folder in which it is really created.
 """
 
 from __future__ import annotations

@@ -38,7 +38,10 @@ SPILL_ENTRIES: Final = 1024
 They fill whole pages in both index files; to write part of a page, the kernel would read it first.
 """
 _OVERLAP: Final = 2
-"""A page is read with this many entries of its neighbours. Lookups may need two entries at or below their key."""
+"""The number of entries from each neighbouring page that are read along with an index page.
+
+A lookup may need the two entries at or below its key.
+"""
 
 Entries = TypeVar("Entries", OffsetIndex, TimeIndex)
 

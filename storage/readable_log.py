@@ -65,11 +65,11 @@ class ReadableLog:
     directory: str
     damage: DamageState
     _last_check = (-1, 0)
-    """The offset that `check_last_read` saw last, and how often in a row."""
+    """The offset that `check_last_read` last checked, and the number of consecutive calls that saw that offset."""
     last_read_offset: int | None = None
-    """The start offset of the last read that was behind the latest appends.
+    """The start offset of the last read of older records, as opposed to the latest appends.
 
-    That reader may be stuck at a damaged batch.
+    It is checked for damage, because that reader may be stuck at a damaged batch.
     """
     on_suspicion: Callable[[TopicPartition, int], None] | None = None
     _open_segments: OpenSegments
@@ -121,9 +121,10 @@ class ReadableLog:
     ) -> LogSlice:
         """Finds the records from the batch that contains `start_offset` on, up to `max_bytes` and before `max_offset`.
 
-        The slice begins with a whole batch, but may end within one. If the first batch is larger than `max_bytes`, the
-        slice has it with `min_one_batch` and is empty without. Without `wait`, BlockingIOError is raised where the
-        response lies on the disk. Raises RemoteOffsetError, HoleError, or ApiError with OFFSET_OUT_OF_RANGE.
+        The slice begins with a whole batch, but may end within one. If the first batch is larger than `max_bytes`, it
+        is still returned with `min_one_batch`, and otherwise the slice is empty. Without `wait`, BlockingIOError is
+        raised if the lookup would have to read from the disk. Raises RemoteOffsetError, HoleError, or ApiError with
+        OFFSET_OUT_OF_RANGE.
         """
         while True:
             segments = self.segments
@@ -283,8 +284,10 @@ class ReadableLog:
         return LogSlice(None, 0, 0, first_offset=offset, segments=segments, number=number, directory=self.log_dir)
 
     def start_of_gap(self, offset: int) -> int:
-        """Returns where the gap begins that precedes the active segment's first batch at or after the offset. Without
-        such a gap it returns the offset. This may block."""
+        """Returns the start of the offset gap just before the active segment's first batch at or after `offset`.
+
+        Returns `offset` if there is no such gap. This may block.
+        """
         segment = self.segments[-1]
         with suppress(OSError, ApiError):
             if segment.base_offset < offset < self.log_end_offset and (place := segment.find(offset)) is not None:
@@ -327,7 +330,10 @@ class ReadableLog:
         return _collect_aborted(self._find_segments_with_aborts(self.segments), start_offset, upper_bound_offset)
 
     def _find_segments_with_aborts(self, segments: Sequence[Segment]) -> Sequence[Segment]:
-        """The marker of a transaction may be in any later segment, and a read must not visit them all."""
+        """Returns the segments that have aborted transactions, from a cache if possible.
+
+        A transaction's marker may be in any later segment, so without this list each read would have to visit them all.
+        """
         version = self._open_segments.aborts_version
         known_segments, known_version, found = self._with_aborts
         if known_segments is not segments or known_version is not version:
@@ -336,9 +342,12 @@ class ReadableLog:
         return found
 
     def aborted_in(self, log_slice: LogSlice, start_offset: int, *, wait: bool = True) -> list[AbortedTransaction]:
-        """Returns the aborted transactions with records in the slice, from `start_offset` on. They are looked up in the
-        segments that the slice was found in: where compaction has replaced those since, the new ones know nothing of
-        the aborted records that the slice still has. `wait` is as for `read`."""
+        """Returns the aborted transactions with records in the slice, from `start_offset` on.
+
+        The lookup uses the segments as they were when the slice was read. If compaction has replaced them since, the
+        new segments no longer list the aborted records that the slice still contains. Without `wait`, BlockingIOError
+        is raised instead of waiting for the disk.
+        """
         segments, number = log_slice.segments, log_slice.number
         with_aborts = self._find_segments_with_aborts(segments)
         if not with_aborts or with_aborts[-1].base_offset < segments[number].base_offset:

@@ -1,11 +1,12 @@
 """Log retention: selects the segments to delete. They are a prefix of the log, entirely below the high watermark.
 
-Three rules apply in order: below the log start offset (under any policy), then, with the policy `delete`, beyond
-retention.bytes and beyond retention.ms. A segment's age comes from its largest timestamp or, if it has none, from the
-file's modification time, so a record from the future keeps its segment, and all later ones, alive (KAFKA-18929). A
-non-empty active segment can be deleted too, and the log then rolls first. The first rule deletes it only on a full
-disk. A tiered log applies local.retention.bytes and local.retention.ms instead, and only to segments that are in remote
-storage. Kafka's counterpart: UnifiedLog.deleteOldSegments.
+Three rules apply in order. First, segments below the log start offset are deleted under any policy. With the policy
+`delete`, segments beyond retention.bytes follow, and then those older than retention.ms. A segment's age comes from its
+largest timestamp or, if it has none, from the file's modification time. So a record with a future timestamp keeps its
+segment and all later ones from expiring (KAFKA-18929). A non-empty active segment can be deleted too, and the log then
+rolls first. The first rule deletes the active segment only on a full disk. A tiered log applies local.retention.bytes
+and local.retention.ms instead, and only to segments that are in remote storage. Kafka's counterpart:
+UnifiedLog.deleteOldSegments.
 """
 
 from __future__ import annotations
@@ -64,10 +65,11 @@ def count_deletable(
 
 
 def expiry_period(segment: Segment, config: LogConfig) -> int:
-    """Returns a number that is equal for segments which expire within a tenth of retention.ms.
+    """Returns the number of the period in which a segment expires. Each period is a tenth of retention.ms long.
 
-    A merged segment expires with its newest record. If each compaction merged a newer segment into the oldest one, as
-    Kafka's does, the old keys of a small `compact,delete` topic would never expire."""
+    Compaction merges only segments of the same period, because a merged segment expires with its newest record. Kafka
+    keeps merging newer segments into the oldest one, so the old keys of a small `compact,delete` topic never expire.
+    """
     if not config.deletes_old_segments or config.retention_ms < 0:
         return 0
     return segment.largest_timestamp() // max(1, config.retention_ms // EXPIRY_PERIODS)

@@ -1,7 +1,8 @@
-"""Reads a producer's last batches from the log when it retries one that its snapshot lacks.
+"""Reads a producer's recent batches from the log, to recognize the retry of a batch that the producer snapshot lacks.
 
-A snapshot has one batch per producer, but five may be unacknowledged when a node stops. Apache Kafka refuses the retry
-of the others as out of order. That is fatal to librdkafka, and the Java producer writes them again in a new epoch.
+A snapshot has one batch per producer, but five may be unacknowledged when a node stops. Apache Kafka rejects a retry of
+any of the earlier four as out of order. That is fatal to librdkafka, and the Java producer writes them again in a new
+epoch.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
-"""Brings the data that recovery has found to the disk, in case a sync of it has failed before.
+"""Makes sure that the data found by log recovery is really on disk, in case an earlier sync of it has failed.
 
 When a sync fails, Linux marks the pages as clean and keeps them in the page cache. They can still be read, even by a
 new process, and every later sync succeeds without writing them. They are gone after the next reboot. A process can be
-killed between a failed sync and any note of it, so only a clean shutdown rules one out. After any other stop, the data
-beyond the recovery point goes through these steps:
+killed between a failed sync and recording that failure, so only a clean shutdown rules out a failed sync. After any
+other stop, the data beyond the recovery point goes through these steps:
 
 1. It is written again in place. That is cheap, needs no space, and is enough on XFS and Btrfs.
 2. It is synced, and read back past the page cache. ext4 may still count the blocks as unwritten, and return zeros.
@@ -17,11 +17,11 @@ A full copy-on-write disk can refuse step 1, and Btrfs may answer step 2 from th
 until a flush has written it.
 
 Dropping the cached pages, truncating, or writing with O_DIRECT would also work on ext4. But the cache may hold the only
-copy of acknowledged records, and each of these discards it before the disk has another.
+copy of acknowledged records, and each of these methods discards that copy before the data is on disk.
 
 Step 2 waits for the disk. So after an ordinary kill, a start does it only within a `CheckBudget`, and leaves the rest
 to each log's first flush, which moves the recovery point. A file that is in use cannot be replaced, so a mismatch there
-fails the directory like a failed sync. The next start then has no budget, and checks everything.
+fails the directory like a failed sync. The next start then has no limit, and checks everything.
 """
 
 from __future__ import annotations
@@ -49,9 +49,9 @@ logger = logging.getLogger(__name__)
 
 START_CHECK_BYTES: Final = 16 << 20
 LOG_CHECK_BYTES_MIN: Final = 1 << 20
-"""The least that checking one log takes from a `CheckBudget`.
+"""The minimum number of bytes that checking one log deducts from a `CheckBudget`.
 
-Its sync takes about as long as reading back this many bytes.
+The log's sync takes about as long as reading back this many bytes.
 """
 _WRITE_ERRORS: Final = UNREADABLE | DISK_FULL
 

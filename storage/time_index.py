@@ -2,9 +2,9 @@
 
     | timestamp int64 | relative offset int32 |   12 bytes an entry, big-endian, timestamps ascending
 
-An entry says that no batch up to and including the one ending with that offset has a larger timestamp, and that this
-one has it. The last entry of a rolled or closed segment is its maximum, which retention goes by. Memory and file are
-kept as in offset_index.py. Kafka's counterpart: TimeIndex.
+An entry gives a batch's last offset and largest timestamp, and guarantees that no earlier batch has a larger timestamp.
+The last entry of a rolled or closed segment has the segment's largest timestamp, which retention uses. Entries are
+stored in two arrays, as in offset_index.py. Kafka's counterpart: TimeIndex.
 """
 
 from __future__ import annotations
@@ -88,8 +88,10 @@ class TimeIndex:
         return self.relative_offsets if number else self.timestamps
 
     def lookup(self, timestamp: int) -> int:
-        """Returns an offset up to which no record is later than `timestamp`; the base offset if nothing is known. It is
-        one entry earlier than necessary, as in `OffsetIndex.lookup_earlier`."""
+        """Returns an offset up to which no record is later than `timestamp`; the base offset if nothing is known.
+
+        The result is one index entry earlier than necessary, so that it is safe even if one entry is damaged.
+        """
         slot = bisect_right(self.timestamps, timestamp)
         return self.base_offset + self.relative_offsets[slot - 2] if slot > 1 else self.base_offset
 

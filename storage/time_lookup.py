@@ -1,8 +1,8 @@
-"""Offsets by time: the first record at or after a timestamp, and the first with the largest.
+"""Looks up offsets by time: the first record at or after a timestamp, and the first record with the largest timestamp.
 
-The time index leads near the place, the batches' maxima to the batch, and only that one is decompressed. Reads, changes
-nothing, and works on any thread. Kafka's counterpart: LogSegment.findOffsetByTimestamp and
-UnifiedLog.fetchOffsetByTimestamp; KIP-79, KIP-734.
+The time index gives a nearby position. From there, the batch headers' largest timestamps identify the right batch, and
+only that batch is decompressed. Lookups change nothing, and work on any thread. Kafka's counterpart:
+LogSegment.findOffsetByTimestamp and UnifiedLog.fetchOffsetByTimestamp; KIP-79, KIP-734.
 """
 
 from __future__ import annotations

@@ -2,9 +2,10 @@
 
     | version int16 = 0 | producer id int64 | first offset int64 | last offset int64 | last stable offset int64 |
 
-34 bytes an entry, big-endian, in order of the last offset, which is that of the abort marker; an entry lies in the
-segment of the marker, though its transaction may have begun segments before. `last stable offset` is the log's just
-after the marker: a search for aborted transactions below some offset may stop at an entry that reaches it.
+Entries have 34 bytes, are big-endian, and are sorted by last offset, which is the offset of the abort marker. An entry
+is stored with the marker's segment, even if its transaction began in an earlier segment. `last stable offset` is the
+log's last stable offset just after the marker. So a search for the aborted transactions below some offset can stop at
+the first entry whose last stable offset is at least that high.
 
 The file exists only if the segment has an aborted transaction; entries go to it as they come. Kafka's counterpart:
 TransactionIndex, AbortedTxn; KIP-98.
@@ -36,9 +37,9 @@ class AbortedTransaction(NamedTuple):
     def decided_up_to(self) -> int:
         """The offset before which no later aborted transaction in the index begins.
 
-        It is the last stable offset, capped just after the marker. Followers of Apache Kafka that append several
-        transactions of a producer at once write a last stable offset beyond the marker, where the producer's next
-        transaction begins.
+        It is the entry's last stable offset, capped at the offset after the marker. The cap is needed because an Apache
+        Kafka follower that appends several transactions of one producer at once can store too high a last stable
+        offset, beyond the start of that producer's next transaction.
         """
         return min(self.last_stable_offset, self.last_offset + 1)
 

@@ -27,7 +27,7 @@ class PlainStore:
     """Wraps the store of a backup that is opened without a secret. Reading an encrypted object reports the missing
     secret, instead of what would look like damage.
 
-    Ranges need no check, because a reader finds them only through a point.
+    Range reads need no such check, because a reader must first have read a backup point to know the range.
     """
 
     def __init__(self, store: ObjectStore) -> None:

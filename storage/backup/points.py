@@ -47,7 +47,10 @@ class Range(msgspec.Struct, frozen=True, array_like=True, gc=False):
     start_offset: int
     end_offset: int
     last_epoch: int
-    """The leader epoch of the last offset, or -1. A leader with the same epoch there has the same log up to there."""
+    """The leader epoch of the last offset, or -1.
+
+    If a leader's log has the same epoch at that offset, it matches the backup up to that offset.
+    """
     key: str
     position: int
     size: int
@@ -141,13 +144,17 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     base: int
     """The number of the latest full point, which may be this one."""
     base_time_ms: int = 0
-    """The time of the full point that this one is based on; 0 in a full point, and from older releases.
+    """The time of the full point that this point is based on. It is 0 in a full point, and in points from older
+    releases.
 
-    A backup that has moved to another store keeps its point numbers, generation and secret, so only this time reveals
-    that points from the old and the new store were mixed.
+    It reveals when points from two stores have been mixed. Nothing else would, because a backup that moves to another
+    store keeps its point numbers, generation and secret.
     """
     oldest: int = FIRST_NUMBER
-    """The number of the oldest point that can be restored, a full one. Expiry raises it before it deletes anything."""
+    """The number of the oldest point that can be restored, which is always a full point.
+
+    Expiry raises this number before it deletes anything.
+    """
     time_ms: int
     """The instant that the point shows, by its writer's clock. Compare points by `times.time_of`."""
     clock_steps: tuple[ClockStep, ...] = ()
@@ -155,10 +162,15 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     generation: str
     """Identifies the backup's history: the cluster id at first, and a new id after each restore."""
     generation_start: int
-    """The number of the first point of this generation. Expiry keeps that point of the latest generation."""
+    """The number of the first point of this generation.
+
+    Expiry never deletes the first point of the latest generation.
+    """
     last_divergence: int = 0
-    """The number of the latest point that does not continue the one before, because an earlier point was restored, or
-    a cluster took its backup back; 0 if there is none."""
+    """The number of the latest point that does not continue the history of the point before it, or 0 if there is none.
+
+    That happens when an earlier point is restored, or when a cluster reclaims its backup from another cluster.
+    """
     metadata_key: str
     metadata_digest: bytes = b""
     """A digest of the metadata, which lets the writer skip uploading equivalent metadata. Readers ignore it."""
@@ -166,8 +178,8 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """The offset of the last record in the writer's metadata; `metadata_epoch` and `metadata_timestamp_ms` describe the
     same record.
 
-    A cluster whose metadata log has another record there is a copy, and must not continue the backup. A timestamp of
-    -1, as a restore writes, fits any log.
+    If a cluster's metadata log has a different record at this offset, the cluster is a diverged copy, and must not
+    continue the backup. A restore writes the timestamp -1, which matches any log.
     """
     metadata_epoch: int = -1
     metadata_timestamp_ms: int = -1
@@ -187,9 +199,9 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     last_complete: int = 0
     """The number of the latest point without stale partitions, which may be this one; 0 if there is none."""
     deleted_through: int = -1
-    """The highest number of a live data object that may hold deleted records; -1 if unknown.
+    """The highest point number in the key of a data object that is still in use and may hold deleted records.
 
-    Only the writer uses it.
+    It is 0 if there is no such object, and -1 if unknown. Only the backup's writer uses it.
     """
     erased_ms: int = 0
     """When the writer last began to rewrite the data objects that hold deleted records."""

@@ -1,7 +1,9 @@
-"""Tells a wrong or missing secret from damage. The cluster repairs damage, so the two must never be confused.
+"""Distinguishes a wrong or missing encryption secret from damage to the backup.
 
-One object with another secret, or with none, proves nothing: someone may have replaced it. So the backup's id and its
-newest and oldest points decide. If one of them has the reader's secret, the secret is right, and the object is damaged.
+The two must never be confused, because the cluster automatically repairs damage. A single object that is unencrypted or
+has another secret proves nothing, because someone may have replaced it. So the check reads the `backup-id` object and
+the newest and oldest points. If any of them matches the reader's secret, the secret is right, and the mismatching
+object counts as damaged.
 """
 
 from __future__ import annotations

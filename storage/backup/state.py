@@ -43,8 +43,11 @@ def repeated_point(state: BackupState, oldest: int) -> Point:
 
 
 def incremental_point(before: BackupState, state: BackupState, only: Iterable[PartitionKey] | None = None) -> Point:
-    """Returns the point that leads from one state to the next. With `only`, both states must have the same partitions,
-    and differ in no others."""
+    """Returns the incremental backup point that contains the changes from `before` to `state`.
+
+    With `only`, just those partitions are compared. Both states must then have the same set of partitions, and be equal
+    in all others.
+    """
     changed = tuple(
         _difference(old, partition)
         for key in (state.partitions if only is None else only)

@@ -1,12 +1,13 @@
-"""Orders the times of points, although the clock that gave them was wrong for a while. Pure.
+"""Corrects the times of backup points that were written while a clock was wrong, so that the times are in order. Pure.
 
-A point has the time of its writer's clock. If that is before the time of the previous point, one of the two is wrong,
-and all later headers list a `ClockStep`. At first the present clock counts as right: the earlier points were made while
-it was ahead. If the time then jumps forward past them, it was behind instead. And if it
-steps back once more by about as much, it was ahead twice, as when one broker with a wrong clock writes now and then.
+Each point has the time of its writer's clock. If that time is earlier than the previous point's, one of the two is
+wrong, and all later headers list a `ClockStep`. At first the current clock is assumed to be right, and the earlier
+points to have been written while it was ahead. If the clock later jumps forward past those points, it is assumed to
+have been behind instead. If it then jumps back again by about the same amount, it is assumed to have been ahead twice.
+That happens when a broker with a wrong clock occasionally becomes the writer.
 
-Either way, a point with a wrong time counts as made at the next right one. So no restore to a time has records from
-after it, and no point expires early.
+In all cases, a point with a wrong time gets the time of the next correct point. So a restore to a given time never
+includes later records, and no point expires early.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ STEPS_MAX: Final = 100
 SAME_STEP_MS: Final = 3_600_000
 """How much two backward clock jumps may differ in size and still count as jumps between the same two clocks.
 
-They differ by the pauses between backup points.
+The measured sizes vary, because each includes the interval between two backup points.
 """
 
 
@@ -47,10 +48,12 @@ def time_of(header: PointHeader, latest: PointHeader) -> int:
 
 
 def dates_order_points(latest: PointHeader, tolerance_ms: int) -> bool:
-    """Whether timestamps reliably tell which retained points contain a change: every point with a later time has it.
+    """Whether a change's timestamp reliably tells which retained backup points contain it, namely all points with a
+    later time.
 
-    After a step back of the clock, a change may be dated before points that it followed. After a divergence, the points
-    of the other history lack it whatever their time.
+    This fails after the clock has jumped back, because a change can then be dated before points that were written
+    earlier. It also fails after the backup's history has diverged, because points from the other history lack the
+    change whatever their time.
     """
     steps = (each for each in latest.clock_steps if each.before_ms - each.after_ms > tolerance_ms)
     return latest.last_divergence <= latest.oldest and all(
@@ -59,7 +62,7 @@ def dates_order_points(latest: PointHeader, tolerance_ms: int) -> bool:
 
 
 def _valid_steps(steps: Sequence[ClockStep]) -> list[ClockStep]:
-    """Removes the end of each step whose supposed correction has been undone by a later step."""
+    """Returns the clock steps, with `end` cleared in each step whose apparent correction a later step has undone."""
     valid: list[ClockStep] = []
     later = None
     for step in reversed(steps):

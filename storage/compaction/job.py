@@ -32,10 +32,16 @@ class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):
     end_offset: int
     """The first offset that this pass must not touch: the base offset of the segment that follows."""
     later_aborted: list[AbortedTransaction]
-    """The aborted transactions with records below `end_offset` whose markers lie at or after it, which is what
-    `log.aborted_transactions(end_offset, end_offset)` finds. The others are read from the segments' own indexes."""
+    """The aborted transactions that have records below `end_offset`, but whose markers are at or after it.
+
+    They come from `log.aborted_transactions(end_offset, end_offset)`. All other aborted transactions are read from the
+    segments' own indexes.
+    """
     live_producers: dict[int, tuple[int, int]]
-    """Producer id → (epoch, last data offset; -1 if it has none), of each producer that the log remembers."""
+    """The epoch and the last data offset of each producer in the log's producer state, by producer id.
+
+    The offset is -1 if the producer has no data batch.
+    """
     now_ms: int
     delete_retention_ms: int
     segment_bytes: int

@@ -181,8 +181,11 @@ class _DecodedRecord(NamedTuple):
 
 
 def zeros(size: int) -> mmap.mmap:
-    """Allocates a zeroed table. Lookups are random, so huge pages make them cheapest; by default Linux offers those
-    only for private memory. A kernel without them rejects the advice."""
+    """Allocates zeroed memory for the key table, in huge pages if the kernel supports them.
+
+    Huge pages make the table's random lookups faster. The mapping is private, because by default Linux offers huge
+    pages only for private memory.
+    """
     memory = mmap.mmap(-1, size, flags=mmap.MAP_PRIVATE)
     if hasattr(mmap, "MADV_HUGEPAGE"):
         with suppress(OSError):

@@ -51,7 +51,10 @@ class RecordFilter:
         stats: CompactionStats,
         lost_ends: Iterable[int],
     ) -> None:
-        """`keys` must cover all dirty offsets below `mapped_end_offset`. Records from that offset on are kept."""
+        """Creates the filter for one compaction pass.
+
+        `keys` must cover all dirty offsets below `mapped_end_offset`. Records from that offset on are kept.
+        """
         self._job = job
         self._keys = keys
         expired_ms = NO_TIMESTAMP if job.keeps_tombstones else job.now_ms
@@ -91,7 +94,10 @@ class RecordFilter:
             chunk.at += batch.size
 
     def _has_lost_tombstones(self, batch: RecordBatch, kept: Buffer | None) -> bool:
-        """Whether the batch has lost records after its tombstones or its marker expired."""
+        """Whether this pass may have removed expired tombstones or an expired marker from the batch.
+
+        `kept` is what remains of the batch.
+        """
         if batch.magic < CURRENT_MAGIC:
             return not (self.keeps_old_tombstones or self._job.keeps_tombstones)
         horizon_ms = batch.delete_horizon_ms
@@ -155,8 +161,10 @@ class RecordFilter:
         return in_current_format(batch, records)
 
     def _shrink_offset_range(self, batch: RecordBatch) -> Buffer:
-        """Returns the batch with its offset range reduced to its records. The full range is needed only by batches with
-        producer sequences, which old formats lack, and by the last batch of the pass, where Kafka's cleaner loses it.
+        """Returns the batch with its offset range reduced to its records.
+
+        A batch must keep its full range only if it has producer sequences, which old formats lack, or if it is the last
+        batch of the pass. Kafka's cleaner shrinks that last batch too.
         """
         if not batch.records_count or batch.next_offset == self._job.end_offset:
             return batch.buffer

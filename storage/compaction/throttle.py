@@ -24,7 +24,7 @@ class Throttle:
     """
 
     def __init__(self, bytes_per_second: float, clock: Callable[[], float], sleep: Callable[[float], None]) -> None:
-        """`clock` must be monotonic, and return seconds."""
+        """Creates the throttle. `clock` must be monotonic, and return seconds."""
         self.bytes_per_second = bytes_per_second
         self.clock = clock
         self._sleep = sleep

@@ -16,15 +16,21 @@ from storage.transaction_index import AbortedTransaction
 
 class TransactionTracker:
     def __init__(self, aborted: Iterable[AbortedTransaction]) -> None:
-        """`aborted` are the aborted transactions with a record or marker in the scanned range."""
+        """Creates the tracker.
+
+        `aborted` are the aborted transactions that have a record or marker in the scanned range.
+        """
         self._coming = sorted(aborted, key=attrgetter("first_offset"), reverse=True)
         self._aborted: dict[int, AbortedTransaction] = {}
         """The aborted transactions open at the scan's position, by producer."""
         self._met: set[int] = set()
         """The ids of the producers whose current transaction, aborted or not, has a batch that the scan has seen."""
         self.still_aborted: list[AbortedTransaction] = []
-        """The entries that the transaction index still needs, because the scan has seen their batches. The caller takes
-        them for each new segment."""
+        """The aborted transactions whose batches the scan has seen, and which therefore need an entry in the new
+        transaction index.
+
+        The caller takes them for each new segment.
+        """
 
     def is_aborted(self, batch: RecordBatch) -> bool:
         """Records a batch of data. Returns whether it belongs to an aborted transaction."""

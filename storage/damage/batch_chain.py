@@ -1,14 +1,15 @@
 """Scans a segment for its valid batches and the damaged ranges between them.
 
-A normal reader stops at a damaged batch. A check continues, to find further problems and to distinguish lost records
-from a torn write. It finds the next valid batch by the damaged one's length or, if that is damaged too, by searching
-for a batch with a matching CRC.
+A normal reader stops at a damaged batch. This scanner continues, to find further problems and to distinguish lost
+records from a torn write. It finds the next valid batch by the damaged one's length or, if that is damaged too, by
+searching for a batch with a matching CRC.
 
-The CRC covers neither the base offset nor the leader epoch. One that was corrupted upwards looks like a compaction gap
-or an election, and only the next batch tells the difference.
+The CRC covers neither the base offset nor the leader epoch. If damage has increased one of these fields, it looks like
+a compaction gap or a leader election. Only the next batch reveals the damage.
 
 The scrubber, the cleaner, tiering, the backup, a restore and `fsck` all judge batches by this scanner. Crash recovery
-has its own loop (storage/recovery.py), which stops at the first damage, and asks this one for the extent of holes.
+has its own loop (storage/recovery.py), which stops at the first damage, and uses this scanner to find the extent of
+holes.
 """
 
 from __future__ import annotations
@@ -63,11 +64,17 @@ class BatchChain:
     """A single pass over the batches of one segment."""
 
     def __init__(self, file: PositionalReader, size: int, base_offset: int, end_offset: int | None) -> None:
-        """`end_offset` is the next segment's base offset or the log end offset, if known."""
+        """Prepares a scan of a segment file.
+
+        `end_offset` is the next segment's base offset or the log end offset, if known.
+        """
         self.next_offset = base_offset
         """The offset after the last valid batch so far."""
         self.position = 0
-        """Where the scan continues. A caller that has checked some of `buffered` itself advances both."""
+        """The file position at which the scan continues.
+
+        A caller that has checked batches in `buffered` itself must advance this and `next_offset` past them.
+        """
         self._file = TolerantReader(file, size)
         self._size = size
         self._end_offset = end_offset
@@ -99,9 +106,12 @@ class BatchChain:
         *,
         may_overlap: bool = False,
     ) -> Iterator[RecordBatch | Defect]:
-        """Yields the batches that can be trusted as they are, and the holes between them. No batch has an epoch above
-        `last_epoch`, if that is known. `epoch_at` decides between two batches whose epochs contradict each other.
-        With `may_overlap`, batches beyond the end offset are left for the caller to judge."""
+        """Yields the batches that can be trusted as they are, and the holes between them.
+
+        `last_epoch` is the highest valid leader epoch, or -1 if unknown. `epoch_at` returns the expected epoch at an
+        offset, and settles which of two batches with contradicting epochs is damaged. With `may_overlap`, batches
+        beyond the segment's end offset are yielded instead of being treated as damage.
+        """
         first: DamagedRange | None = None
         epoch = -1
         next_offset = self.next_offset
@@ -164,11 +174,12 @@ class BatchChain:
         return not self.is_epoch_outlier(epoch, before, self.position, last)
 
     def is_epoch_outlier(self, epoch: int, before: int, end_position: int, last: int = -1) -> bool:
-        """Whether a batch's leader epoch is damaged, judging by its neighbours: epochs never decrease, and theirs are
-        in order only if this one is left out.
+        """Whether a batch's leader epoch is damaged, judging by the neighbouring batches.
 
-        `before` is the epoch of the previous batch, `end_position` is where the next one begins, and `last` is the
-        log's latest epoch, if known."""
+        Epochs never decrease. So the epoch counts as damaged if the neighbours' epochs are in order, but this one does
+        not fit between them. `before` is the epoch of the previous batch, `end_position` is where the next batch
+        begins, and `last` is the log's latest epoch, if known.
+        """
         following = self._peek(end_position)
         if following is None or following.partition_leader_epoch < max(before, 0):
             return False

@@ -113,7 +113,9 @@ class DigestBuilder:
             self.table[slot + 1] += batch.size
 
     def begin_part(self, start_offset: int, end_offset: int) -> DigestBuilder:
-        """Returns an empty builder for some of the offsets, so that a failed read leaves no trace in this one."""
+        """Returns a new, empty builder for a part of the offset range, so that a failed read of that part does not
+        corrupt this builder.
+        """
         return DigestBuilder(max(start_offset, self.start_offset), min(end_offset, self.end_offset), self.shift)
 
     def add_part(self, part: DigestBuilder) -> None:

@@ -30,8 +30,11 @@ class DamageSearch:
     def __init__(
         self, files: Files, directory: str, manifest: LogManifest | None, epochs: LeaderEpochs, *, is_compacted: bool
     ) -> None:
-        """`manifest` is None for a log that no repair service looks after, such as the metadata log. Damage then raises
-        CorruptLogError instead of becoming a hole."""
+        """Prepares the damage checks for one log.
+
+        `manifest` is None for a log that cannot be repaired, such as the metadata log. Damage then raises
+        CorruptLogError instead of becoming a hole.
+        """
         self._files = files
         self._directory = directory
         self._manifest = manifest
@@ -68,12 +71,16 @@ class DamageSearch:
             self._outdated += manifest.without_end
 
     def is_gap_a_hole(self, segment: Segment) -> bool:
-        """Whether offsets that are missing after this closed segment are lost, even beyond the recovery point."""
+        """Whether a gap after this closed segment means that records were lost, even if the gap is beyond the recovery
+        point.
+        """
         base_offset = segment.base_offset
         return base_offset in self.lost or (base_offset in self._outdated and not segment.is_marked_unsealed())
 
     def mark_lost_segments(self, segments: Sequence[Segment], synced: range, now_ms: int) -> None:
-        """Adds the segments that only the manifest knows to `lost`, and leaves an empty file for each lost one."""
+        """Adds to `lost` the segments that the manifest lists but whose files are gone, and creates an empty
+        placeholder for every lost segment.
+        """
         sizes = {each.base_offset: each.size for each in segments}
         manifest = self._manifest or LogManifest()
         listed = set(manifest.segments)
@@ -103,8 +110,10 @@ class DamageSearch:
         """Reads the segment, and records on it the holes that begin below `synced_end`. Later damage may be a write
         that the crash interrupted, which recovery cuts off instead.
 
-        `end_offset` is where the segment should end, or None if it may have had records beyond the synced ones.
-        `is_short` says that offsets missing at its end are lost, rather than removed by compaction."""
+        `end_offset` is the offset at which the segment should end, or None if that is unknown because the segment may
+        have had unsynced records. `is_short` says that offsets missing at its end are lost, rather than removed by
+        compaction.
+        """
         if self._manifest is None:
             return
         size = segment.size

@@ -1,7 +1,7 @@
 """Lets the only replica of a partition continue without its first or last segments.
 
 People delete old segments to free space, and a copy of a running node lacks the newest ones. No other replica can fill
-such a hole, and waiting would block all new consumers, or all producers. So the log gives these offsets up:
+such a hole, and waiting would block all new consumers, or all producers. So the log accepts the loss of these offsets:
 
     first segments    the log starts after them, as if retention had deleted them
     last segments     an empty batch takes their offsets, so that none is assigned twice
@@ -9,8 +9,8 @@ such a hole, and waiting would block all new consumers, or all producers. So the
 The empty batch is in a file with the lost one's name, and later records go to a new segment. So a file that is put back
 overwrites only that batch, unless compaction has merged that file with others.
 
-Only absent files and absent ends of files count. Damaged or unreadable bytes may still be saved, and remain a hole.
-`broker/repair/single_replicas.py` decides which logs may do this. Everything here blocks on the disk.
+This applies only to files that are missing or truncated. Damaged or unreadable bytes might still be recovered, so they
+remain a hole. `broker/repair/single_replicas.py` decides which logs may do this. Everything here blocks on the disk.
 """
 
 from __future__ import annotations
@@ -91,8 +91,9 @@ def accept_lost_end(log: Log, lost: range, now_ms: int) -> None:
     """Fills the range from `find_lost_end` with an empty batch, so that new records get later offsets. The producer
     state becomes that of the surviving batches.
 
-    Other truncations lower the checkpoints first. This one does not, so that the next start finds the same loss if the
-    node crashes in between."""
+    Other truncations lower the checkpoints first. This function leaves them unchanged, so that the next start finds the
+    same loss if the node crashes in between.
+    """
     assert lost.start <= log.log_end_offset <= lost.stop, (lost, log)
     log_start_offset = log.log_start_offset
     if not log.truncate_to(lost.start, now_ms) and log.damage.has_lost_active_segment:

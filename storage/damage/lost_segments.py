@@ -78,7 +78,10 @@ def end_of_file(files: ReadableFiles, directory: str, base_offset: int) -> int |
 
 
 def mark_lost(files: Files, directory: str, base_offset: int, newest_ms: int) -> None:
-    """Puts an empty segment in the place of a lost one. It expires as if its last record were of `newest_ms`."""
+    """Creates an empty placeholder for a lost segment.
+
+    Retention treats it as if its newest record had the timestamp `newest_ms`.
+    """
     index = TimeIndex(base_offset)
     path = f"{directory}/{file_name(base_offset, '')}"
     index.maybe_append(max(newest_ms, 1), base_offset)
@@ -117,9 +120,11 @@ def find_outdated_segments(files: ReadableFiles, directory: str, names: Sequence
     """Returns the base offsets of closed segments that are followed by lost records, in a copy of a compacted log. It
     checks the segments from the one with `from_offset` on.
 
-    Suppose that a copy has taken segment A, and compaction then merges A and B into a new A. The copy gets no B, and
-    the gap looks like ordinary compaction. But the copy's time index for A is that of the merged segment, or is
-    missing, which reveals the loss. The manifest shows such a loss only below the recovery point."""
+    Suppose that a file copy of a running node has copied segment A, and compaction then merges A and B into a new A.
+    The copy never gets B, and the gap looks like ordinary compaction. But the copied time index of A belongs to the
+    merged segment, or is missing, and that reveals the loss. The manifest would reveal it only below the recovery
+    point.
+    """
     present = set(names)
     ends = dict(pairwise(base_offsets_of(names)))
     outdated = find_shortened_segments(files, directory, names, from_offset)
@@ -136,8 +141,10 @@ def find_outdated_segments(files: ReadableFiles, directory: str, names: Sequence
 def _is_shortened(
     files: ReadableFiles, directory: str, base_offset: int, following: int, stored_size: int | None
 ) -> bool:
-    """Whether an index or the manifest names a batch beyond the end of the file. An index has no checksum, so both
-    fields of its last entry must agree on that."""
+    """Whether an index or the manifest shows that the segment had a batch beyond the current end of its file.
+
+    An index has no checksum, so its last entry counts only if both of its fields point beyond the end.
+    """
     prefix = f"{directory}/{file_name(base_offset, '')}"
     path = prefix + LOG
     size = files.file_size(path)

@@ -1,7 +1,7 @@
 """Reads a range of a log from the disk again, as one digest or as a hash of each record. This works on any thread.
 
-The caller must check afterwards that the log was not truncated meanwhile. Damage is never evidence: a range ends before
-a segment that has any.
+The caller must check afterwards that the log was not truncated meanwhile. Damaged data must not look like a difference
+between replicas, so a range ends before any segment with damage.
 """
 
 from __future__ import annotations

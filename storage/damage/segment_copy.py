@@ -92,9 +92,10 @@ class SegmentCopy:
     def keep_part(self, hole: Defect, offsets: range) -> None:
         """Keeps `offsets` as a hole in the copy, when other replicas could supply only the rest of `hole`.
 
-        The file needs invalid bytes there, or the next scan would take the missing offsets for an ordinary gap. These
-        are the bytes of the old hole, or else a batch header of an unknown format. They are not zeros, which would
-        crash librdkafka if another release served them."""
+        The file needs invalid bytes there, or the next scan would take the missing offsets for an ordinary gap. So the
+        old hole's bytes are copied, or else a batch header with an invalid magic value is written. Zeros are avoided,
+        because they would crash librdkafka if another release served them.
+        """
         new = self.new
         position = new.size
         if all(each.end_offset <= hole.start_offset for each in new.holes):

@@ -25,10 +25,11 @@ from storage.segment import Segment
 
 
 def find_dependent_offsets(log: Log, holes: Sequence[Defect]) -> range:
-    """Returns the offsets whose batches may need a tombstone or marker from these holes.
+    """Returns the offsets of the earlier batches that a tombstone or transaction marker in these holes may apply to.
 
-    Until compaction has passed a hole, any earlier record may have its tombstone there. Afterwards, only the
-    transactions that are open at a hole depend on it."""
+    If compaction has not yet covered a hole, the hole may contain a tombstone for any earlier record. Otherwise, only
+    the transactions that are open at the hole are affected.
+    """
     end_offset = holes[-1].end_offset if holes else 0
     if end_offset > (log.first_dirty_offset or 0):
         return range(end_offset)
@@ -52,9 +53,11 @@ class SegmentMerge:
     """Writes one segment's copy from two ordered streams of batches: the local ones, and those of the source."""
 
     def __init__(self, old: Segment, copy: SegmentCopy, dependent: range, clean_end: int) -> None:
-        """`dependent` are the offsets at which local data batches are dropped if the source replica lacks them.
+        """Prepares the merge of one segment.
 
-        `clean_end` is how far this log has been compacted; below it, no local batch needs a local tombstone any more.
+        `dependent` are the offsets at which local data batches are dropped if the source replica lacks them.
+        `clean_end` is the offset up to which this log is compacted, so that its tombstones below that offset have
+        already taken effect.
         """
         self._holes = old.holes
         self._copy = copy

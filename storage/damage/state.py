@@ -36,7 +36,9 @@ class DamageState:
     _lost_start: LostStart | None = None
     _lost_start_until = 0
     recorded_end = 0
-    """The highest offset that the recovery point, a producer snapshot or a leader epoch named before the load."""
+    """The highest offset that the recovery point, the producer snapshots or the leader epochs referred to before the
+    log was loaded.
+    """
     has_lost_active_segment = False
     """Whether the log's newest segment was found missing at the load, according to the manifest."""
 

@@ -36,8 +36,10 @@ class UnconfirmedTail(NamedTuple):
         return self.gap > 0 or self.is_out_of_order
 
     def matches(self, records: Buffer) -> bool | None:
-        """Returns whether the follower may keep its tail, given the leader's `records` from `previous_end` on. Returns
-        None if those are damaged, and so decide nothing."""
+        """Returns whether the follower may keep its tail, given the leader's `records` from `previous_end` on.
+
+        Returns None if those records are empty or damaged, so that no decision is possible.
+        """
         try:
             batches = list(iter_batches(records, partial_tail=True))
         except DecodeError:

@@ -65,11 +65,11 @@ class SegmentVerification:
         """The defects to compare with other replicas."""
         self.max_timestamp = NO_TIMESTAMP
         self.last_epoch_start: RecordBatch | None = None
-        """The first batch with the leader epoch of the last one."""
+        """The first batch of the segment's latest leader epoch."""
         self.has_wrong_entries = False
         """Whether the offset index or the time index contradicts the batches.
 
-        If the segment has holes, this means nothing, and neither do the results on transactions.
+        If the segment has holes, ignore this value and the results on transactions.
         """
         self.aborted: list[AbortedTransaction] = []
         self.open_transactions: dict[int, int] = {}
@@ -82,8 +82,11 @@ class SegmentVerification:
     def expect_transactions(
         self, open_at_start: dict[int, int], stored: Sequence[AbortedTransaction], may_be_removed: Callable[[int], bool]
     ) -> None:
-        """Sets the transactions that are open at the segment's start, and the entries of its transaction index. An
-        entry may begin before the first batch that the scan finds, if retention or compaction has removed that."""
+        """Sets the transactions that are open at the segment's start, and the entries of its transaction index.
+
+        An entry may start before the first batch that the scan finds for its transaction, if `may_be_removed` says that
+        retention or compaction could have removed the earlier batches.
+        """
         self.open_transactions = dict(open_at_start)
         self._stored_aborted = {each.last_offset: each for each in stored}
         self._may_be_removed = may_be_removed

@@ -1,9 +1,9 @@
 """Chooses the source of credentials for a cloud store.
 
-obstore reads credentials from the environment in an order of its own, and otherwise asks the instance's metadata
-service, also if a source is only half set. So this module chooses the source, checks that it is complete, and hides the
-variables of all others while a store is opened. With a server other than the cloud's own, missing credentials are an
-error at once instead of a timeout of that service.
+obstore reads credentials from the environment in its own order. If it finds no complete set, it silently asks the
+cloud's instance metadata service. So this module chooses the source, checks that it is complete, and hides the
+variables of all others while a store is opened. With a custom endpoint, missing credentials are reported immediately,
+instead of after a timeout of the metadata service.
 """
 
 from __future__ import annotations
@@ -39,8 +39,10 @@ _AZURE_IDS: Final = (
     ("AZURE_TENANT_ID", "AZURE_STORAGE_TENANT_ID", "AZURE_AUTHORITY_ID", "AZURE_STORAGE_AUTHORITY_ID"),
 )
 _Variables = Mapping[str, tuple[tuple[str, ...], ...]]
-"""Maps the environment variable that selects each credential source, in order of precedence, to the other variables
-that the source needs, each with its alternative names.
+"""Describes the credential sources in the environment, in order of precedence.
+
+Each key is the variable that selects a source. Its value lists the other variables that the source needs, each as a
+tuple of alternative names.
 """
 _CREDENTIAL_VARIABLES: Final[Mapping[str, _Variables]] = {
     "s3": {"AWS_ACCESS_KEY_ID": (("AWS_SECRET_ACCESS_KEY",),), "AWS_WEB_IDENTITY_TOKEN_FILE": (("AWS_ROLE_ARN",),)},

@@ -53,7 +53,11 @@ def retained_start(
 def expired_unreferenced(
     segments: Iterable[RemoteSegment], lineage: Lineage, config: LogConfig, now_ms: int
 ) -> Iterator[RemoteSegment]:
-    """Yields the segments of a discarded history that are past retention.ms. The log start may never reach them."""
+    """Yields the remote segments that share no records with the log, as after an unclean election, and are past
+    retention.ms.
+
+    They need their own rule, because the log start offset may never pass them.
+    """
     for segment in segments:
         is_needed = lineage.common_end(segment) > segment.start_offset
         if config.deletes_old_segments and not is_needed and _is_too_old(segment, config, now_ms):
@@ -82,7 +86,9 @@ def _log_segments(
 def obsolete_segments(partition: RemotePartition, lineage: Lineage, start_offset: int) -> Iterator[RemoteSegment]:
     """Yields the finished segments below the log start offset, oldest first.
 
-    One with an epoch later than the log's first stays, because it may be part of another replica's log."""
+    A segment is left out if it has a later leader epoch than the log has at its start offset, because it may be part of
+    another replica's log.
+    """
     if not lineage.epochs:
         return
     first_epoch = lineage.epochs_between(start_offset, start_offset + 1)[0][0]
@@ -98,8 +104,8 @@ def failed_copies(
 ) -> Iterator[RemoteSegment]:
     """Yields the unfinished copies that can be deleted.
 
-    The record that finishes a copy may still be on its way, and a broker that reads it deletes its local segment. So a
-    copy is deleted only once the log no longer needs it: other segments have its records, or retention has passed them.
+    A copy's COPY_FINISHED event may still arrive, and brokers would then delete their local segment. So a copy is
+    deleted only once the log no longer needs it: other segments have its records, or retention has passed them.
     """
     if not lineage.epochs:
         return

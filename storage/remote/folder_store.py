@@ -209,7 +209,8 @@ class DiskFolderStore(FolderStore):
     def send_range(self, key: str, position: int, size: int, target: File) -> bool:
         """Copies a range of an object to the start of a file within the kernel, which saves one copy of the bytes.
 
-        Returns False after any failure, because its errno does not tell which file is at fault. `get_range` does.
+        Returns False after any failure, because the errno does not say which of the two files failed. The caller should
+        then use `get_range`, whose error does.
         """
         if sys.platform != "linux":
             return False

@@ -1,8 +1,9 @@
-"""Ends the connections of uploads that have been idle for too long, so that the library repeats their requests.
+"""Closes upload connections that have been idle for too long, so that obstore retries their requests.
 
-obstore's read timeout runs from the start of a request, also while the body is sent. It would end every large upload
-on a slow link. So those get a long timeout, and this thread watches the kernel's byte counters instead. That needs
-Linux, and a process whose TCP connections all go to object stores. Ending an idle connection of the pool does no harm.
+obstore's read timeout runs from the start of a request, also while the body is sent. That timeout would abort every
+large upload on a slow link. So large uploads get a long timeout, and a thread watches the kernel's byte counters to
+detect stalls instead. That needs Linux, and a process whose TCP connections all go to object stores. The thread may
+also close an idle pooled connection, which does no harm.
 """
 
 from __future__ import annotations

@@ -30,7 +30,10 @@ class StoreLocation:
     endpoint: str | None = None
     region: str | None = None
     path_style: bool | None = None
-    """Whether the bucket is in the path instead of the host name. By default it is, with a custom endpoint."""
+    """Whether the bucket is in the path instead of the host name.
+
+    The default is True with a custom endpoint, or if the bucket's name contains a dot.
+    """
     storage_class: str | None = None
     verify_certificate: bool = True
     timeout_s: float = 30.0

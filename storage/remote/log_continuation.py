@@ -1,5 +1,5 @@
-"""Finds and checks the remote segment after which a local log is restarted, and reads the leader epochs and
-producers for that.
+"""Finds and checks the remote segment after which a local log restarts, and reads the leader epochs and the producer
+state at its end.
 """
 
 from __future__ import annotations

@@ -217,7 +217,7 @@ class RemoteLogState:
         self.deleted_ends: dict[PartitionKey, int] = {}
         """For each partition, the end offset of the last finished segment that a leader has deleted.
 
-        The log started there or later.
+        The log start offset is at least this high.
         """
 
     def partition(self, topic_id: Uuid, partition: int) -> RemotePartition:

@@ -58,7 +58,7 @@ def inspect_remote_part(
 
 
 def _is_deleted(segment: RemoteSegment, lineage: Lineage) -> bool:
-    """Whether the segment lies before the log, and is removed for that reason."""
+    """Whether the remote segment lies entirely before the log's first leader epoch, and so is due for deletion."""
     first_epoch, first_offset = lineage.epochs[0]
     return segment.end_offset < first_offset and segment.last_epoch <= first_epoch
 

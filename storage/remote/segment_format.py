@@ -82,10 +82,10 @@ def manifest_fields(segment: RemoteSegment) -> dict[str, object]:
 
 
 def encode_custom_metadata(fields: frozenset[str], stored_bytes: int, prefix: str, name: str) -> bytes | None:
-    """Returns the chosen fields as Kafka's tagged fields; None if there are none.
+    """Encodes a remote segment's custom metadata as Kafka's tagged fields. Returns None if `fields` is empty.
 
-    They are never read back: Aiven's plug-in finds a manifest under the current prefix too, and a restored copy of a
-    cluster must not follow them to the objects of the original.
+    The fields are never read back. Like Aiven's plug-in, readers look for a manifest under the current prefix. A
+    restored copy of a cluster must not follow a stored prefix to the original cluster's objects.
     """
     values = (_varlong(stored_bytes), _compact_string(prefix), _compact_string(name))
     tagged = [

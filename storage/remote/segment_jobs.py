@@ -43,10 +43,10 @@ if TYPE_CHECKING:
     from storage.remote.encryption import SegmentCipher
 
 INDEX_ENTRIES_MAX: Final = 4096
-"""The most entries that the node caches of one remote index, evenly spaced.
+"""The maximum number of entries cached for one remote index. A larger index is thinned out evenly.
 
-So the default cache holds about a thousand full segments instead of sixteen, and a search reads at most 256 KB of a
-block that the read needs anyway.
+This lets the default cache hold the indexes of about a thousand full segments instead of sixteen. The cost is that a
+search scans up to 256 KB, within a block that the read needs anyway.
 """
 
 Index: TypeAlias = OffsetIndex | TimeIndex | transaction_index.TransactionIndex
@@ -297,8 +297,11 @@ def _decompress(frame: Buffer, size: int, key: str) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class CheckStore:
-    """Writes, reads and deletes a small object, and tries the encryption keys. Raises StoreError, but returns the
-    error of the deletion, because copies and reads work without it."""
+    """A store job that writes, reads and deletes a small object, and tests the encryption keys.
+
+    It raises StoreError on failure. A failed deletion only returns an error message, because copies and reads work
+    without deletions.
+    """
 
     key: str
     key_pairs: tuple[KeyPair, ...] = ()

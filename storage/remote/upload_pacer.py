@@ -20,9 +20,9 @@ _PART_S: Final = 1.0
 class UploadPacer:
     def __init__(self) -> None:
         self.is_enabled = False
-        """Whether uploads wait for the rate limit, which only the I/O process does.
+        """Whether uploads sleep to obey the rate limit. This is set only in the I/O process.
 
-        In simulated time a job runs in one step, and the node spaces the segments.
+        In a simulation a job runs in one step, so the node limits the rate by pausing between segments instead.
         """
         self.bytes_per_second = 1 << 62
         self._lock = threading.Lock()
