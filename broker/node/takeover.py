@@ -1,9 +1,9 @@
 """Converts a node's directories at its first start with a file from `barnabas migrate zookeeper`.
 
-    meta.properties.migrated      whose directory it is; meta.properties stays as it was (storage/identity.py)
-    partition.metadata            in each log that has none: the id of its topic, which came with Kafka 2.8
+    meta.properties.migrated      the directory's identity; meta.properties stays unchanged (storage/identity.py)
+    partition.metadata            the topic id, for each log that lacks one because it predates Kafka 2.8
     __cluster_metadata-0/         with the snapshot of the old cluster's metadata
-    migrated-metadata             the name of the snapshot: all of the above is done
+    migrated-metadata             the snapshot's name; marks the directory as converted
 
 The files are created in this order. First every directory gets its meta.properties.migrated. The metadata directory is
 converted last, which marks the whole conversion as complete. An interrupted conversion is repeated. Until the migration
