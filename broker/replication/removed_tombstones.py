@@ -8,7 +8,7 @@ reacts as follows:
 | the follower's log                              | the follower                                      |
 |-------------------------------------------------|---------------------------------------------------|
 | is empty                                        | stores the leader's offset, and appends           |
-| is being copied, and was empty at that removal  | appends                                           |
+| is being copied, and started after the removal  | appends                                           |
 | is older than the removal                       | copies the log again (`broker/repair/recopy.py`)  |
 
 The offset is made durable before the compacted segment replaces the old one. Apache Kafka and earlier Barnabas releases

@@ -7,9 +7,9 @@ that returned records moves to the end, which keeps fetching fair when a respons
 reads only the partitions that are not idle (`session_state.py`).
 
 The session cache is bounded. When it is full, a new session may evict a stale session, or a smaller session that is old
-enough. A follower's session may also evict a consumer's. Otherwise the client is served without a session. A session
-uses either topic names or ids, as its first request did. Counterpart: FetchSession, FetchManager, FetchContext. Kafka
-shards its cache against lock contention, which a single thread does not have.
+enough. A follower's session may also evict a consumer's. If no session can be evicted, the client is served without a
+session. A session uses either topic names or ids, as its first request did. Counterpart: FetchSession, FetchManager,
+FetchContext. Kafka shards its cache against lock contention, which a single thread does not have.
 """
 
 from __future__ import annotations
