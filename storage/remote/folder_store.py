@@ -210,7 +210,7 @@ class DiskFolderStore(FolderStore):
         """Copies a range of an object to the start of a file within the kernel, which saves one copy of the bytes.
 
         Returns False after any failure, because the errno does not say which of the two files failed. The caller should
-        then use `get_range`, whose error does.
+        then use `get_range`, which reports the cause.
         """
         if sys.platform != "linux":
             return False
