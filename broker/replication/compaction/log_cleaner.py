@@ -276,8 +276,8 @@ class LogCleaner:
 
     @property
     def dead_compactors(self) -> int:
-        """The number of logs whose last compaction pass ended with the death of its compactor process, plus one if a
-        compactor died while starting.
+        """The number of logs whose last compaction pass ended with the death of its compactor process, plus one if no
+        compactor can be started.
         """
         failures = [*self._failures.values(), *([] if self._compactor_failure is None else [self._compactor_failure])]
         return sum(failure.has_ended_compactor for failure in failures)
