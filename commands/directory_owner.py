@@ -1,6 +1,7 @@
 """Lets root work in a node's directories with only the permissions of their owner.
 
-The service's user can put links there, and root would write through them to any file of the machine.
+The service user could put symbolic links into these directories. If root followed them, it could overwrite any file on
+the machine.
 """
 
 from __future__ import annotations
@@ -36,8 +37,8 @@ def act_as_owner(directories: Sequence[str]) -> Iterator[None]:
     """Runs the block as the owner of `directories`, if this process is root and they belong to another user.
 
     A missing directory counts as belonging to the owner of its parent. If the owner cannot access the directories or
-    the program, as for a rescued copy in root's home, the block runs as root. A symbolic link in a directory then
-    raises UnsafeLinkError.
+    the program, for example because they are in root's home, the block runs as root. In that case, UnsafeLinkError is
+    raised if a directory contains a symbolic link.
     """
     existing = [_find_existing(each) for each in directories] if os.geteuid() == 0 else []
     owner = next((each for each in map(os.stat, existing) if each.st_uid != 0), None)
@@ -58,8 +59,8 @@ def act_as_owner(directories: Sequence[str]) -> Iterator[None]:
 def run_as_owner(directories: Sequence[str], work: Callable[[], T]) -> T:
     """Runs `work` as the owner of `directories`, and again as root if the owner is denied access to a file.
 
-    Unlike `act_as_owner`, this suits repeatable work that needs files elsewhere, such as a backup or its keys. Only the
-    work itself finds out which files it needs.
+    Use this instead of `act_as_owner` if the work also needs files that are not known in advance, such as a backup or
+    its keys. `work` must be safe to run twice.
     """
     caller = os.geteuid()
     with act_as_owner(directories):

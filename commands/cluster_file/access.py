@@ -28,10 +28,10 @@ ACLS_PER_REQUEST: Final = 10_000
 """The most ACLs that a controller accepts in one request."""
 _FIRST, _SECOND = sorted(MECHANISMS)
 HALF_CREATED: Final = {_FIRST: MIN_ITERATIONS + 1}
-"""The SCRAM iterations, by mechanism, of a user whose creation was interrupted after the first mechanism.
+"""The SCRAM iteration count, by mechanism, that marks a user whose creation was interrupted.
 
-Each mechanism takes its own request. The unusual iteration count distinguishes this user from one who was given a
-single mechanism on purpose, and who must not get a second password.
+Creating a user takes one request per mechanism. The first mechanism gets an unusual iteration count, so that a later
+run can recognize the user and add the second. A user who was given only one mechanism on purpose is left alone.
 """
 
 

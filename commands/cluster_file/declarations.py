@@ -70,9 +70,10 @@ class Subject(NamedTuple):
     level: Level | None
     references: dict[str, Subject]
     rank: float
-    """The schema's position in the order in which its subject's schemas are registered.
+    """The sort key that decides in which order the schemas of one subject are registered, lowest first.
 
-    A reference has its `version`, or 0 without one. A topic's own schema has infinity, and so comes last.
+    A referenced schema uses the `version` in its reference, or 0 if there is none. A topic's own schema uses infinity,
+    so it is registered last.
     """
     file: str | None = None
 

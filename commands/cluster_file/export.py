@@ -90,7 +90,10 @@ class Exporter:
         return yaml.dump(_filled(content), Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=2**30)
 
     def _has_higher_static_minimum(self) -> bool:
-        """Whether a broker's own file sets min.insync.replicas above 1, so that the cluster's 1 is deliberate."""
+        """Whether some broker's server.properties sets min.insync.replicas above 1.
+
+        A cluster-wide value of 1 is then a deliberate override.
+        """
         found = self._describe_brokers(["min.insync.replicas"])
         synonyms = (each for entries in found.values() for entry in entries for each in entry.synonyms)
         return any(each.source == STATIC and each.value != "1" for each in synonyms)
@@ -189,9 +192,10 @@ class Exporter:
         )
 
     def _number_references(self) -> None:
-        """Adds `version` to the references whose subject has several versions in the file, to fix their order.
+        """Adds a `version` to each schema reference whose subject is exported in several versions.
 
-        A reference to version -1 means the latest.
+        The numbers tell `apply` in which order to register the versions. Version -1 (the latest) becomes the highest
+        exported number.
         """
         for subject, version, content in self._references:
             if len(versions := self._versions[subject]) > 1:

@@ -1,7 +1,7 @@
-"""The child process that applies a node's cluster file. `broker/process/cluster_file.py` is the other side.
+"""The child process that applies a node's cluster file. `broker/process/cluster_file.py` starts it.
 
-Each request comes with a connection that has the node's own permissions, so this works before any user or ACL exists,
-and whatever addresses the node advertises.
+With each request, the node passes a connection that has the node's own permissions. So the file can be applied before
+any user or ACL exists, and even if the node's advertised addresses are unreachable.
 """
 
 from __future__ import annotations
@@ -72,7 +72,7 @@ def _attempt(request: ApplyRequest, connected: socket.socket) -> ApplyReport:
 def _possible_keys(file: str) -> list[str]:
     """Guesses the topic names in an invalid cluster file: all words that begin a line or precede a colon.
 
-    Other words are left out, because a topic that only an ACL names is not declared.
+    Other words are left out, because naming a topic in an ACL does not declare that topic.
     """
     try:
         with open(file, encoding="utf-8", errors="replace") as source:

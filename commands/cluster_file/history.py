@@ -1,8 +1,8 @@
-"""Remembers which users, ACLs and schemas of a node's file have existed, so that a restart does not undo a deletion.
+"""Remembers which users, ACLs and schemas of a cluster file have existed, so that a restart does not undo a deletion.
 
-Each broker keeps a digest of each such entry in its own dynamic setting, which survives a lost disk and a restore. An
-entry counts as deleted if it is missing and any broker has its digest. So an edit of the entry creates it again, but a
-broker whose copy of the file is out of date does not.
+Each broker stores a digest of each of these entries in a dynamic broker setting, which survives a lost disk and a
+restore. If an entry is missing from the cluster although some broker has its digest, somebody has deleted it, and the
+node does not create it again. Editing the entry in the file changes its digest, so an edited entry is created.
 """
 
 from __future__ import annotations
@@ -16,8 +16,10 @@ from typing import Final
 from commands.cluster_file.declarations import Acls, Declarations, Subject, User
 
 DIGESTS_MAX: Final = 3500
-"""The most digests that fit into one setting. Further entries share one digest, which is valid until any entry
-changes.
+"""The most digests that fit into the broker setting that stores the history.
+
+For a file with more entries, one digest of the whole file is stored in place of the rest. That digest stops matching
+when any entry changes.
 """
 
 
@@ -46,7 +48,8 @@ class History:
 def user_digest(name: str, user: User) -> str:
     """Returns the digest that identifies a declared user in the history.
 
-    The password's file or variable is left out, because it can move while a leaked password stays the same.
+    The digest ignores which file or variable holds the password. Otherwise, moving a leaked password to another file
+    would create the deleted user again.
     """
     return _digest("user", name, user.mechanisms)
 

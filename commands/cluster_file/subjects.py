@@ -1,7 +1,9 @@
-"""Plans the schemas of a cluster file. A schema that is any version of its subject is unchanged.
+"""Plans the registration of a cluster file's schemas.
 
-References can name several versions of one subject. The last one to be registered becomes the latest, which producers
-use, so they are registered from the oldest to the newest.
+A schema needs no change if it equals any existing version of its subject.
+
+A file may refer to several versions of one subject. They are registered from oldest to newest, because the last one
+registered becomes the latest version, which producers use.
 """
 
 from __future__ import annotations
@@ -33,7 +35,10 @@ class SubjectPlanner:
         self._registry, self._plan = registry, plan
         self._planned: dict[Hashable, _Planned] = {}
         self._declared: dict[str, dict[Hashable, Subject]] = {}
-        """The distinct schemas of each subject, each with its highest rank."""
+        """The schemas that the file declares, by subject and then by `_identity`.
+
+        If the file declares the same schema twice, the declaration that is registered later (higher `rank`) is kept.
+        """
         self._started: set[Hashable] = set()
         self._withheld: set[Hashable] = set()
         self._levels: dict[str, levels.Level] = {}

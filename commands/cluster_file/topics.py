@@ -30,9 +30,7 @@ CLUSTER: Final = Resource(BROKER, "")
 POLICY: Final = "cleanup.policy"
 DELETES: Final = "deletes records"
 MAY_DELETE: Final = "may delete records"
-"""The risk shown for a change whose effect is unknown, because a broker that has the topic cannot be asked for its
-defaults.
-"""
+"""The warning for a change that might delete records, when an unreachable broker's defaults would decide that."""
 _LIMITS: Final = {
     "retention.ms": "delete",
     "retention.bytes": "delete",
@@ -84,7 +82,7 @@ def _raises_limit(key: str, new: str, config: Config) -> bool:
 
 
 def retention_part(client: Client, wanted: Declarations) -> Declarations:
-    """Returns the part of a file that decides how long the existing topics keep their records."""
+    """Returns only the retention settings in `wanted`: the cluster's defaults, and the settings of existing topics."""
     existing = {each.name for each in all_topics(client)}
     cluster = {key: value for key, value in wanted.cluster.values.items() if _TOPIC_KEY_OF.get(key) in RETENTION_KEYS}
     part = Declarations(Settings(wanted.cluster.place, cluster))
@@ -95,8 +93,9 @@ def retention_part(client: Client, wanted: Declarations) -> Declarations:
 
 
 def _configs_that_keep_most(config: Config) -> Iterator[Config]:
-    """Yields the topic configs that an unreachable broker could have, assuming defaults that retain the most
-    records.
+    """Yields worst-case guesses at a topic's settings on an unreachable broker.
+
+    Each guess assumes that the broker's own defaults keep as many records as possible.
     """
     own = {key for key, entry in config.items() if SOURCES.get(entry.config_source) not in ("topic", "cluster")}
     for policy in ("", "compact,delete"):
@@ -252,9 +251,10 @@ class TopicPlanner:
         values: Mapping[str, str],
         given: Mapping[str, str] | None = None,
     ) -> Steps:
-        """Has the cluster validate new settings, and returns the step that sets them.
+        """Asks the cluster to validate the new `values` of a resource, and returns the step that sets them.
 
-        `given` holds other values that will be in effect when the step runs. They are only validated.
+        `given` holds settings that earlier steps will have made by then. They are validated together with `values`, but
+        this step does not set them.
         """
         if not values:
             return []
@@ -263,7 +263,10 @@ class TopicPlanner:
         return [partial(alter_configs, self._client, resource, values)]
 
     def _change_topic(self, name: str, defaults: Mapping[str, str]) -> tuple[Steps, Steps]:
-        """Plans the settings of an existing topic. Returns the steps before and after the new `defaults`."""
+        """Plans the setting changes of an existing topic.
+
+        Returns two lists: the steps to run before the new cluster `defaults` are set, and the steps to run afterwards.
+        """
         resource, place, values = Resource(TOPIC, name), self._wanted.topics[name].place, self._own_values[name]
         own = {key for key, each in self._configs[name].items() if SOURCES.get(each.config_source) == "topic"}
         inherited = {key: value for key, value in defaults.items() if key not in own and key not in values}
@@ -285,8 +288,8 @@ class TopicPlanner:
     def _create_topics(self, names: Sequence[str], defaults: Mapping[str, str]) -> Steps:
         """Plans the creation of topics, and returns the step to run after the new cluster `defaults` are set.
 
-        Topics that are invalid with the new defaults are created before them, as in a cluster whose defaults changed
-        later.
+        A topic that is valid only with the old defaults gets an earlier step, so that it exists before the defaults
+        change.
         """
         new = []
         for name in names:

@@ -17,7 +17,7 @@ Actions: TypeAlias = "argparse._SubParsersAction[argparse.ArgumentParser]"
 Run: TypeAlias = "Callable[[argparse.Namespace], int]"
 
 CONTACT_TIMEOUT_S: Final = 10.0
-"""How long to try to reach the cluster: long enough for a starting node, short enough for a mistyped address."""
+"""How long to try to reach the cluster. It allows for a starting node, yet a mistyped address fails soon."""
 
 
 def add_actions(parser: argparse.ArgumentParser) -> Actions:
@@ -158,7 +158,7 @@ def add_yes(parser: argparse.ArgumentParser) -> None:
 def target_of(options: argparse.Namespace) -> Target:
     """Returns the cluster to connect to, and sets `options.command_config` to the properties file that applies.
 
-    It decides only once, so that `profile use` in another terminal cannot redirect a running command.
+    The result is cached in `options`, so that `profile use` in another terminal cannot redirect a running command.
     """
     if "resolved_target" not in options:
         names = ("bootstrap_server", "command_config", "schema_registry", "profile")

@@ -104,9 +104,9 @@ def _read_senders(options: argparse.Namespace) -> dict[str, Callable[[Notificati
 
 
 def _add_variable(receivers: list[str], option: str) -> list[str]:
-    """Returns the receivers from the command line, plus the one in the variable BARNABAS_WATCH_<OPTION>.
+    """Returns `receivers` plus the alert receiver in the environment variable BARNABAS_WATCH_<OPTION>, if it is set.
 
-    An option must not silence the receiver that `init` has written into the variable.
+    Both are used, so that a receiver on the command line does not replace the one that `barnabas init` configured.
     """
     value = os.environ.get(f"BARNABAS_WATCH_{option.upper()}", "").strip()
     return [*receivers, value] if value and value not in receivers else receivers

@@ -159,7 +159,7 @@ _TABLES: Mapping[object, tuple[Sequence[Column], Sequence[Column], Sequence[Colu
         _PARTITIONS,
     ),
 }
-"""The table columns for a group's summary, members and partitions, by group type. None stands for consumer groups."""
+"""The columns of three tables (summary, members, partitions) for each group type. Consumer groups use the key None."""
 
 
 def _run_describe(options: argparse.Namespace) -> int:
@@ -416,10 +416,10 @@ def _change_rows(group: str, now: Offsets, offsets: Offsets) -> Iterator[Row]:
 def _find_groups(
     client: Client, names: Sequence[str], reader: PartialReader | None = None, *, with_others: bool = False
 ) -> dict[str, Listing]:
-    """Returns the groups that match names and patterns; all if there are none.
+    """Returns the groups that match names and patterns, or all groups if `names` is empty.
 
-    A group that reads no topics must be named exactly, unless `with_others` is set. With a `reader`, the
-    groups of unavailable coordinators are left out.
+    A group that consumes no topics, such as Kafka Connect's, matches only its exact name, unless `with_others` is set.
+    With a `reader`, groups whose coordinator is unavailable are skipped.
     """
     listed = list_all_groups(client) if reader is None else reader.groups()
     if reader is None and not (names and {*names} <= {each.id for each in listed}):

@@ -1,8 +1,10 @@
 """`barnabas group replay`: sends the dead letters of a share group back to their source topics.
 
-A dead letter names its source topic, but not the topic id. If the topic was deleted and created again, the letter's
-copy of the record reveals that the offset now holds another record. Without a copy, this is noticed only if the record
-is over an hour newer than the letter. An interrupted run sends up to 200 letters twice.
+A dead letter names its source topic, but not the topic id. So if the topic was deleted and created again, the source
+offset may hold an unrelated record. Replay detects this by comparing that record with the copy in the dead letter. If
+the letter has no copy, the record counts as unrelated only if it is over an hour newer than the letter.
+
+After an interrupted run, the next run may send up to 200 letters a second time.
 """
 
 from __future__ import annotations

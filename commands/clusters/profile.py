@@ -184,8 +184,8 @@ def _given_properties(options: argparse.Namespace) -> dict[str, str]:
 def _absolute(key: str, value: str, folder: str) -> str:
     """Returns a property's value, made absolute if it is a path.
 
-    A relative path is looked up in the working directory, as Kafka does, and then in `folder`, where the copied file
-    is.
+    A relative path is looked up in the working directory, as Kafka does, and then in `folder`, the directory of the
+    properties file.
     """
     if not key.endswith(_PATH_KEYS) or not value.strip():
         return value

@@ -336,7 +336,8 @@ def _run_level(options: argparse.Namespace) -> int:
 def _match_subjects(registry: Registry, wanted: list[str]) -> list[str]:
     """Returns the subjects that match names and patterns.
 
-    An unknown name is accepted with a note, because a subject can have a compatibility level before its first version.
+    A name that is not registered is returned too, with a note on standard error. A subject can have a compatibility
+    level before it has any version.
     """
     if not wanted:
         return []

@@ -1,6 +1,7 @@
 """`barnabas topic accept`: stops reporting topics that are intentionally less durable than their cluster.
 
-The list is a setting of the cluster. So the watchers of all machines see it, and an application cannot change it.
+The accepted topics are stored in a cluster-wide setting. So `doctor --watch` sees the same list on every machine, and
+applications cannot change it.
 """
 
 from __future__ import annotations

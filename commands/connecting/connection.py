@@ -29,10 +29,10 @@ def open_client(
     of_controllers: bool = False,
     pairs: Sequence[str] = (),
 ) -> Client:
-    """Returns a client for the addresses.
+    """Returns a client for the bootstrap `servers`.
 
-    `config` is the path of a properties file, and `pairs` are further KEY=VALUE properties. `settings` are the
-    defaults.
+    `config` is the path of a properties file, and `pairs` are KEY=VALUE properties that override the file. `settings`
+    supplies the defaults for both.
     """
     files = [] if config is None else [config]
     properties = client_properties(*files, servers=servers, of_controllers=of_controllers) | key_values(pairs)

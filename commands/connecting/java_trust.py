@@ -1,9 +1,9 @@
 """Makes librdkafka trust the same certificates as Java clients and our own client.
 
-By default it requires each chain to end in a self-signed certificate, so a trust store with the broker's own
+By default, librdkafka requires each chain to end in a self-signed certificate, so a trust store with the broker's own
 certificate or an intermediate CA does not work. It also matches host names by OpenSSL's rules. librdkafka supports a
-verification callback, but confluent-kafka cannot set one, so a plugin in our C extension does. Without the extension,
-librdkafka's defaults apply.
+verification callback, but confluent-kafka cannot set one. A librdkafka plugin in our C extension sets it instead.
+Without the extension, librdkafka's defaults apply.
 """
 
 from __future__ import annotations

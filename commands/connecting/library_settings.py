@@ -86,9 +86,9 @@ _ASSIGNORS: Final = "partition.assignment.strategy"
 _IGNORES_KEYS: Final = "partitioner.ignore.keys"
 _PARTITIONER: Final = "partitioner.class"
 _LIBRARY_PARTITIONER: Final = "partitioner"
-"""The name of librdkafka's own partitioner property.
+"""The name of librdkafka's `partitioner` property.
 
-librdkafka's producers hash keys differently from Java's, and a command may have to match them.
+Users may set it to place keys as librdkafka producers do, which hash keys differently from Java producers.
 """
 _ROUND_ROBIN: Final = "org.apache.kafka.clients.producer.RoundRobinPartitioner"
 _LEVELS: Final = tuple(f"compression.{codec}.level" for codec in ("gzip", "lz4", "zstd"))
@@ -197,8 +197,8 @@ def _of_consumer(properties: Mapping[str, str], numbers: dict[str, int], words: 
 def _assignors(text: str) -> str:
     """Translates Java's partition.assignment.strategy into librdkafka's assignor names.
 
-    librdkafka cannot mix cooperative and eager assignors. If both are listed, the eager ones are kept, as a group whose
-    members offer both kinds would pick an eager one.
+    librdkafka cannot mix cooperative and eager assignors. If both are listed, only the eager ones are kept. A Java
+    group that offers both kinds uses the eager protocol too.
     """
     known = {"RangeAssignor": "range", "RoundRobinAssignor": "roundrobin", "CooperativeStickyAssignor": ""}
     found = [known[name] for each in text.split(",") if (name := each.strip().rpartition(".")[2]) in known]

@@ -1,9 +1,10 @@
 """Decides which cluster and registry a command connects to, and with which credentials.
 
-The order is: options, variables, the profile, the administrator's file of `barnabas init`, and localhost:9092.
+In order of precedence, the sources are: options, environment variables, the profile, the admin.properties that
+`barnabas init` wrote, and localhost:9092.
 
-A profile and the administrator's file are *saved connections*. They apply without being named on the command line, so
-their credentials go only to the addresses that they contain themselves.
+Profiles and admin.properties are called *saved connections*. A command uses them without being asked to, so it sends
+their credentials only to the addresses in the same file.
 """
 
 from __future__ import annotations
@@ -48,7 +49,10 @@ class Target(NamedTuple):
     saved_as: str | None = None
     """If `config` is a saved connection, its description for messages, such as `profile staging`."""
     hint: str | None = None
-    """A sentence that says why a saved connection was not used. It is shown if the cluster cannot be reached."""
+    """A sentence that says why a profile or admin.properties was not used.
+
+    It is shown if the cluster is unreachable.
+    """
 
     def bootstrap(self) -> str:
         servers = self.servers
@@ -65,8 +69,9 @@ class Target(NamedTuple):
 
     @property
     def is_default_node(self) -> bool:
-        """Whether the target is the node that a plain `barnabas serve` starts, and no saved connection suggests
-        another.
+        """Whether the target is the default address of `barnabas serve`.
+
+        False if a properties file applies, or if a profile or admin.properties exists but was not used.
         """
         if self.config is not None or self.hint is not None:
             return False
@@ -87,7 +92,10 @@ class Target(NamedTuple):
         return client_properties() | trust
 
     def explain(self, *, is_unreachable: bool) -> str | None:
-        """Returns a sentence to follow an error, if the command line does not show which settings applied."""
+        """Returns a sentence to append to an error, or None.
+
+        It says which profile or admin.properties was used or skipped.
+        """
         if self.saved_as is not None:
             return f"The command used {self.saved_as}."
         return self.hint if is_unreachable else None

@@ -5,10 +5,10 @@ Start with `rules.py`, which decides the steps of an upgrade or a rollback, and 
 The package contains conda-forge's Python and the wheel, so that an upgrade of the distribution cannot break the node.
 Releases are installed side by side, and one link selects the current one.
 
-- micromamba builds the runtime, and `tar` unpacks it. The script before the archive is our own, because it must check
-  glibc and the free space first, and unpack on the file system of the installation.
-- The release that will run afterwards performs the switch: the new one upgrades, and the previous one rolls back. So a
-  rollback works even if the new release is broken. Only the new release knows what an older one cannot handle, so it
+- micromamba builds the runtime, and `tar` unpacks it. The shell script at the start of the package is our own, because
+  it must check glibc and the free space first, and unpack on the file system of the installation.
+- The target release performs the switch: the new release runs an upgrade, and the previous release runs a rollback. So
+  a rollback works even if the new release is broken. Only the new release knows what an older one cannot handle, so it
   writes those checks into the rollback script (`downgrade_checks.py`).
 - Links and files change while the old node still runs, and then systemd restarts it. So an interruption never leaves
   the node stopped.

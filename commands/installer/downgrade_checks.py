@@ -3,9 +3,9 @@
 Usage: `PYTHON -I THIS_FILE PREFIX [--warn]`.
 
 The older release's Python runs this file, because this release may be broken. So the file imports only the standard
-library, and finds the settings by their text. `barnabas-rollback` contains its source. Each package has the file as
-`CHECKS_FILE`, and an older package runs the installed release's copy. Other releases depend on that name, the command
-line and the exit code.
+library, and finds the settings by their text. `barnabas-rollback` contains its source. Each package also ships this
+file as `CHECKS_FILE`. When an older package is installed over a newer release, it runs the newer release's copy. Other
+releases depend on that name, the command line and the exit code.
 """
 
 from __future__ import annotations

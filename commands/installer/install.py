@@ -1,4 +1,4 @@
-"""`sh barnabas-VERSION.run`: installs the release from which this process runs, which is unpacked or stored."""
+"""Implements `sh barnabas-VERSION.run`, which installs a package. This code runs from the release being installed."""
 
 from __future__ import annotations
 

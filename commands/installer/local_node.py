@@ -60,7 +60,8 @@ class LocalNode:
     def plan_stop_check(self, plan: Plan, timeout_s: float) -> str | None:
         """Adds a step to the plan that waits until the node can stop safely.
 
-        Returns a description of the unavoidable outage, if there is one, for the user to confirm.
+        If stopping the node causes an outage even in a healthy cluster, returns a description for the user to confirm.
+        Otherwise returns None.
         """
         if not self.has_key:
             raise SetupError(
@@ -142,8 +143,9 @@ def _show(unit: str) -> dict[str, str]:
 
 
 def _read_state(unit: str) -> NodeState:
-    """Returns a systemd unit's state, after waiting for a stop in progress, which may turn out to be part of a
-    restart.
+    """Returns the state of a systemd unit.
+
+    If the unit is stopping, this waits for the outcome first, because the stop may be part of a restart.
     """
     shown: dict[str, str] = {}
 

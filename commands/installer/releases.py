@@ -8,7 +8,8 @@ repeatable.
     bin/barnabas-rollback   a script with the new release's checks, which needs only the previous release
     upgrade.json            the last upgrade
 
-The folder may be a virtual environment too. Of that, only `bin/barnabas` is replaced.
+The installation folder may itself be a virtual environment. In that case, `bin/barnabas` is the only file of the
+environment that is replaced.
 """
 
 from __future__ import annotations
@@ -109,7 +110,8 @@ class Releases:
     def store_environment(self, environment: Path, code: Path) -> None:
         """Stores a virtual environment as the release `venv`, so that a rollback can return to it.
 
-        The environment's release may have no installer, so a copy of this release's `code` is stored with it.
+        The version in the environment may be too old to have an installer. So this release's installer, in `code`, is
+        copied along with it.
         """
         temporary = self._clear_temporary()
         shutil.copytree(code, temporary / "installer", ignore=shutil.ignore_patterns("__pycache__"))

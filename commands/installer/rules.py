@@ -39,7 +39,10 @@ class FileEdit(Struct, frozen=True):
         return FileEdit(self.file, self.new, self.old, self.new_header, self.old_header)
 
     def select_changes(self, present: Mapping[str, str]) -> dict[str, str | None]:
-        """Returns the new values to write, leaving out keys whose `present` value is no longer the edit's old value."""
+        """Returns the keys and new values to write.
+
+        A key is skipped unless the file (`present`) still has its old value.
+        """
         return {key: value for key, value in self.new.items() if present.get(key) == self.old[key]}
 
 
@@ -203,9 +206,10 @@ def find_python(command_line: str) -> str | None:
 
 
 def choose_command_line(unit: str, effective: str, generated: str | None, programs: Sequence[str]) -> str | None:
-    """Returns a new ExecStart that runs the first of `programs`, or None if the unit runs one of them already.
+    """Returns a new ExecStart that runs `programs[0]`, or None if the unit already runs any of `programs`.
 
-    `effective` takes drop-ins into account. `generated` is the line in the unit itself, if `init` has written that.
+    `effective` is the current ExecStart, including drop-ins. `generated` is the ExecStart in the unit file, if `init`
+    wrote that file. Raises SetupError if the user has customized the line.
     """
     if any(each in effective for each in programs):
         return None

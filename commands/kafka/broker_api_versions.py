@@ -43,7 +43,11 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def _brokers(client: Client, servers: str) -> list[Node]:
-    """Returns the brokers. Waits for a cluster that responds without brokers, but not for an unreachable one."""
+    """Returns the cluster's brokers, sorted by id.
+
+    If the cluster responds but lists no brokers yet, this retries until the API timeout. If it is unreachable,
+    ClientError is raised at once.
+    """
     until = time.monotonic() + SETTINGS.api_timeout_s
     while True:
         try:

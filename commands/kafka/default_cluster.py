@@ -1,6 +1,6 @@
 """Adds the default cluster's connection options to a Kafka tool's command line that has none.
 
-Such a line is a usage error in Apache Kafka, so every working script keeps its meaning.
+Apache Kafka rejects a command line without connection options, so this changes nothing for existing scripts.
 """
 
 from __future__ import annotations
@@ -19,7 +19,10 @@ _CONNECTION_OR_HELP: Final = re.compile(
     re.DOTALL,
 )
 _ABBREVIATED: Final = ("-b", "-C", "-c", "--b", "--co")
-"""The prefixes of connection options in the tools with subcommands, which accept `-bHOST:PORT` and shortened names."""
+"""The prefixes by which an abbreviated connection option, such as `-bHOST:PORT`, is recognized.
+
+Only `kafka-cluster` and `kafka-metadata-quorum` accept abbreviations.
+"""
 
 
 def with_default_cluster(name: str, arguments: Sequence[str]) -> tuple[Sequence[str], Target]:

@@ -1,7 +1,7 @@
 """The repartition and changelog topics that `kafka-streams-groups` deletes.
 
-A topology can declare any topic internal. So a topic is deleted only if its name also follows the pattern of Kafka
-Streams.
+An application can declare any topic as internal. To be safe, a topic is deleted only if it is also named as Kafka
+Streams names its internal topics.
 """
 
 from __future__ import annotations

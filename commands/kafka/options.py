@@ -75,8 +75,9 @@ class ParsedOptions:
 
 class Options:
     def __init__(self, command: str, about: str, options: Iterable[Option], later: str = "") -> None:
-        """Defines the options of one Kafka tool. `later` has the space-separated names of Kafka's unsupported
-        options.
+        """Defines the options of one Kafka tool.
+
+        `later` lists the options that Kafka's tool has and ours lacks, separated by spaces.
         """
         self._command = command
         self._about = about

@@ -1,7 +1,7 @@
 """`kafka-streams-groups`: list, describe and delete streams groups, and change their offsets.
 
-Like the original, it cannot describe a stopped application or set offsets that do not exist yet; `barnabas group` does
-both. It deletes internal topics only if Kafka Streams generates such names.
+Like Kafka's tool, it cannot describe a stopped application or set offsets that do not exist yet; `barnabas group` does
+both. It deletes an internal topic only if the topic is named as Kafka Streams names them.
 
 Counterpart: StreamsGroupCommand.
 """

@@ -224,7 +224,10 @@ _ACTIONS: Final[dict[str, Callable[[Client, ParsedOptions], None]]] = {
 def _partition_filter(
     options: ParsedOptions, alive: frozenset[int]
 ) -> Callable[[Partition, int, Reassignment | None], bool] | None:
-    """Returns the filter for partitions, if there is one: a partition must belong to one of the requested reports."""
+    """Returns the partition filter for options such as --under-replicated-partitions, or None if none is given.
+
+    A partition passes if it matches any of the given options.
+    """
     reports = [name for name in _REPORTS if options.has(name)]
     if not reports:
         return None

@@ -55,7 +55,8 @@ def find_secret(location: StoreLocation, key_file: Path | None, config: NodeConf
 def _find_own_secret(location: StoreLocation) -> BackupSecret | None:
     """Returns the backup secret in this machine's cluster key, if the backup at `location` needs it.
 
-    The cluster's own backup must be encrypted if the key has a secret. Any other backup may predate the encryption.
+    The backup that the key names always needs the secret. A backup at another URL may be unencrypted, so it is first
+    tried without the secret.
     """
     from restore.store_access import open_retrying_backup
     from storage.backup.secret_check import BackupSecretError, check_secret

@@ -1,6 +1,7 @@
-"""Keeps `format --standalone` from starting a second quorum for a running cluster, as on a rebuilt first machine.
+"""Keeps `format --standalone` from starting a second quorum for a cluster that is already running.
 
-Such a node elects itself, and its empty log could replace that of the other controllers.
+This could happen when the first machine is rebuilt with its original commands. The new node would elect itself, and its
+empty metadata log could replace the logs of the other controllers.
 """
 
 from __future__ import annotations

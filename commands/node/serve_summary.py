@@ -1,7 +1,7 @@
 """The summary that a plain `barnabas serve` prints on a terminal, in place of the log's INFO lines.
 
-Programs read the log from files, pipes and containers, and operators need it for a cluster or a secured node. All of
-these get the whole log.
+The whole log is printed instead if the output goes to a file, a pipe or a container's log, where programs read it. It
+is also printed for a multi-node cluster or a secured node, where operators need it.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from config.single_node import is_single_node
 from storage.checkpoints import META_PROPERTIES
 
 _LOGGERS_OF_CHANGES: Final = ("restore.automatic", "broker.process.cluster_file")
-"""The loggers whose INFO lines are shown with the summary, because they say what the start does to the user's data."""
+"""The loggers whose INFO lines are printed even in summary mode, because they report changes to the user's data."""
 
 
 def wants_summary(config: NodeConfig, options: argparse.Namespace, environ: Mapping[str, str]) -> bool:
@@ -44,9 +44,10 @@ def wants_summary(config: NodeConfig, options: argparse.Namespace, environ: Mapp
 
 
 def _is_container_log() -> bool:
-    """Whether the terminal is that of `docker run -t`, which `docker logs` reads. That of `docker exec -t` is not.
+    """Whether the output goes to a container's main terminal (`docker run -t`), which `docker logs` records.
 
-    Container runtimes make it the terminal of process 1, and mount it at /dev/console.
+    False for the terminal of `docker exec -t`. The main terminal is recognized because it belongs to process 1, or is
+    mounted at /dev/console.
     """
     if os.getsid(0) == 1:
         return True

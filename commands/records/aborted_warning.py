@@ -66,8 +66,9 @@ class GroupAbortedWarning(AbortedWarning):
 
     librdkafka's messages do not reveal their batches, so a few offsets are fetched again with read_committed.
 
-    The transaction of a printed record ends with a marker. Either that marker is a gap between the printed offsets, or
-    the transaction spans the last of them. So the gaps and the last offsets reveal every aborted record.
+    Every transaction ends with a marker, which takes an offset but is not printed. So the transaction of a printed
+    record either leaves a gap in the printed offsets, or is still open at the last printed offset. It is therefore
+    enough to fetch at each gap and at the last offset.
     """
 
     def __init__(self, client: Client) -> None:

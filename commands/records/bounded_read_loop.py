@@ -36,8 +36,9 @@ class Bounds(NamedTuple):
     """The partitions in which an open transaction keeps a read_committed consumer from reaching the end offset."""
     times: TimeRange | None = None
     find_later: Callable[[], Bounds] | None = None
-    """Returns the bounds with the logs' end offsets. Set if `times` ends in the future, and called once that time has
-    come.
+    """A function that returns new bounds with the current end offsets of the logs.
+
+    It is set only if the end time in `times` is in the future, and is called once that time has passed.
     """
 
     @property
@@ -80,8 +81,10 @@ class BoundedReadLoop(ReadLoop):
         client: Client | None = None,
         since_ms: int | None = None,
     ) -> None:
-        """Starts consuming. Without `starts`, the group assigns partitions; otherwise `client` reads from those
-        offsets.
+        """Starts consuming the selected topics.
+
+        If `starts` is None, the consumer joins its group, which assigns the partitions. Otherwise `client` reads from
+        the offsets in `starts`, without a group.
         """
         assert (starts is None) is (client is None)
         settings = {**settings, "enable.partition.eof": bounds.are_there, "topic.blacklist": selection.passed_over}

@@ -1,7 +1,7 @@
 """Converts the text of a CSV cell to the JSON value of a field type.
 
-Numbers and dates have regional forms. A cell that can be read in two ways follows an option, or else the file's
-unambiguous cells. Without either it is refused.
+Numbers and dates have regional forms, so a cell such as `1,234` or `01/02/2026` can be ambiguous. A command line option
+decides how to read it, or else the file's unambiguous cells do. If neither does, the cell is rejected.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ _CLOCK: Final = re.compile(
 _RFC_3339: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[-+]\d\d:\d\d)", re.ASCII)
 _RFC_3339_TIME: Final = re.compile(r"\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[-+]\d\d:\d\d)", re.ASCII)
 _PLAUSIBLE_S: Final = range(315_532_800, 7_258_118_400)
-"""The Unix times of the years 1980 to 2199. A timestamp in another unit than the schema's falls outside this range."""
+"""The Unix times of the years 1980 to 2199, in seconds. A timestamp outside this range probably has the wrong unit."""
 
 
 class CellError(ValueError):
@@ -74,9 +74,10 @@ class Convention:
         self._advice = advice
 
     def read(self, text: str, later_cells: Callable[[], Iterable[str]], default: str | None = None) -> Any:
-        """Parses a cell in the file's notation, which `later_cells` or `default` decides if it is still unknown.
+        """Parses a cell in the notation that the file uses, or returns None if the text fits no notation.
 
-        Returns None if the text fits no notation. Raises CellError if it is ambiguous, or uses the other notation.
+        If the notation is still unknown and the cell is ambiguous, the unambiguous `later_cells` decide, or else
+        `default`. Raises CellError if the cell stays ambiguous, or uses a different notation than the file.
         """
         found = self._readings(text)
         if len(set(found.values())) == 1 and len(found) > 1:
@@ -238,7 +239,10 @@ def null_of(type_: FieldType) -> Any:
 
 
 def _is_json_for(text: str, type_: FieldType) -> bool:
-    """Tells whether a cell of a union, or of a field without a type, is JSON rather than a string."""
+    """Whether a cell should be parsed as JSON instead of taken as a string.
+
+    This applies only to unions and untyped fields.
+    """
     if type_.kind not in (Kind.UNION, Kind.ANY):
         return False
     kinds = {each.kind for each in type_.members.values()}

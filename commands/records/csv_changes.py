@@ -123,9 +123,10 @@ def _find_field(record: FieldType | None, name: str) -> FieldType | None:
 
 
 def _is_certain(raw: bytes, cell: str, field: FieldType) -> bool:
-    """Whether a cell is sure to be read back unchanged, so that it need not be parsed.
+    """Whether `produce` is certain to read a CSV cell back as the original value, so that no trial parse is needed.
 
-    This holds for text in a string field, for containers, and for the validated types that only Avro and Protobuf have.
+    This is true for text in a string field, for objects and arrays, and for the number and time types that only Avro
+    and Protobuf have.
     """
     if not cell:
         return False

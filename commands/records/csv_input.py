@@ -2,9 +2,9 @@
 
 Without a schema every cell stays a string, because `007` and `1.10` are not always numbers.
 
-`NULL` and its like are null only in a field that cannot be text, unless `--null` names them. A repeated header, as in
-joined files, is skipped with a warning. If rows end in CRLF, a CRLF inside a cell becomes LF, with a warning, unless
-`--keep-crlf` is given.
+Markers such as `NULL` mean null only in a field that cannot hold text, or if they are given with `--null`. A repeated
+header, as in concatenated files, is skipped with a warning. If rows end in CRLF, a CRLF inside a cell becomes LF, with
+a warning, unless `--keep-crlf` is given.
 """
 
 from __future__ import annotations

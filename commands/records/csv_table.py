@@ -44,8 +44,9 @@ class CsvTable:
     ) -> None:
         """Reads the header, unless `columns` replaces it. Raises ClientError.
 
-        With `has_header`, the first row is a header whatever it looks like. `warn` is called once for each kind of row
-        or cell that is not read as it is written."""
+        With `has_header`, the first row is a header whatever it looks like. `warn` is called the first time that each
+        kind of irregular row or cell is skipped or changed.
+        """
         self._ignores_unnamed, self._warn = ignores_unnamed, warn
         self._warned: set[str] = set()
         csv.field_size_limit(RECORD_BYTES_MAX)
@@ -140,7 +141,10 @@ class CsvTable:
             raise ClientError(f"{where}: CSV has double quotes around single cells, and no other quotes; {_IS_HEADER}")
 
     def _has_years_as_names(self) -> bool:
-        """Tells whether the numbers in the header are a series of years, above cells that are not years."""
+        """Whether the numbers in the header are evenly spaced years, such as 2023, 2024, 2025, rather than data.
+
+        False if most cells below them look like years too.
+        """
         places = [place for place, name in enumerate(self.names) if _DATA.fullmatch(name)]
         if len(places) < 2 or not all(_YEAR.fullmatch(self.names[place]) for place in places):
             return False

@@ -36,7 +36,8 @@ class RecordDecoder:
         """Creates a decoder for the command's options. Raises ClientError if `--decode` is given and no registry is
         known.
 
-        With `is_copy`, a value names its Protobuf message. With `quotes_text`, a format's text becomes a JSON string.
+        With `is_copy`, decoded Protobuf includes the name of its message, so that `produce` can encode it again. With
+        `quotes_text`, data that a format decodes to plain text is quoted as a JSON string.
         """
         self._options = options
         self._uses_schemas = uses_schemas

@@ -44,10 +44,10 @@ class PartEncoder(NamedTuple):
             raise ClientError(str(error)) from None
 
     def find_changed_branch(self, origin: str) -> tuple[str, str] | None:
-        """Finds a union branch that would change when records copied from the topic `origin` are encoded again.
+        """Checks whether re-encoding records from the topic `origin` would move a value to another union branch.
 
-        Returns the old and the new branch, or None. All versions of the target's subject and of `origin`'s subject are
-        checked.
+        Returns the names of the old and the new branch, or None. The records could have any schema version of
+        `origin`'s subject or of the target subject, so all of these are checked.
         """
         registry, target = self.serde.registry, self.value_type()
         if not any(find_unions(target)):
@@ -108,7 +108,8 @@ class RecordEncoder:
     def _warn_about_copy(self, origin: str) -> None:
         """Warns if encoding records copied from the topic `origin` may change their union branches.
 
-        A decoded record names its branch only if the branch is ambiguous in the record's own version of the schema.
+        Decoded JSON names a value's branch only if that was ambiguous in the writer's schema. With another version of
+        the schema, the same JSON may match a different branch.
         """
         for part in filter(None, (self.key, self.value)):
             if pair := part.find_changed_branch(origin):

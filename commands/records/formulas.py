@@ -24,8 +24,9 @@ class FormulaGuard:
         self._has_warned = False
 
     def check(self, cell: str) -> str:
-        """Returns a CSV cell, escaped if it is a formula and --escape-formulas is given. Otherwise the first formula
-        warns.
+        """Returns a CSV cell, escaped if it is a spreadsheet formula and --escape-formulas is given.
+
+        Without that option, the cell is returned unchanged, and the first formula causes a warning.
         """
         if self._escapes:
             return escape_formula(cell)

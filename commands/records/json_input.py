@@ -92,9 +92,9 @@ def value_records(lines: Iterable[bytes], key_field: str | None) -> Iterator[Pro
 
 
 def whole_records(lines: Iterable[bytes]) -> Iterator[ProducerRecord]:
-    """Parses the JSON records that `consume` prints. In an array of other JSON, each element becomes a record's value.
+    """Parses records in the JSON format that `consume` prints. Raises ClientError for malformed input.
 
-    Raises ClientError for malformed input.
+    If the input is a JSON array whose elements are not in that format, each element becomes the value of a record.
     """
     values, has_records = JsonValues(lines), None
     for number, text in values:

@@ -1,7 +1,8 @@
 """Warns when `produce` serializes a key differently from the keys that the topic already has.
 
-Partitioners and compaction compare bytes. So a plain key differs from the same key with a schema, and that differs from
-the key with another schema id. The registry and a few stored keys show which form a topic has.
+Partitioners and compaction compare bytes. So one logical key counts as several keys if it is written both with and
+without a schema, or with different schema ids. To find out how a topic's keys are serialized, this module asks the
+registry and samples a few stored keys.
 """
 
 from __future__ import annotations
@@ -139,9 +140,10 @@ class KeyWarning:
                     _warn_of_plain_key(original, "have", f"--key-subject {original.subject}")
 
     def _check_key_with_header(self, keys: Source, record: ProducerRecord) -> None:
-        """Warns if a header names a schema that the key's bytes do not match.
+        """Warns if a record header names a key schema, but the key is not encoded with that schema.
 
-        This happens with a decoded copy, which has the key as JSON but still has the original header.
+        This happens when the output of `consume --decode` is produced again: the key is now JSON, but the header
+        remains.
         """
         error = self._find_error(keys, record)
         if error is not None and not isinstance(error, UnknownSchemaError):

@@ -1,7 +1,8 @@
 """Finds where the last N records of each partition begin, for `consume -o -N`.
 
 Transaction markers, aborted records and compaction leave offsets without a record. So the search reads backwards and
-counts. Where it gives up, it assumes a record at each unread offset, which can give too few records but never too many.
+counts. If the search reaches its fetch limit, it assumes that each remaining offset holds a record. The output may then
+have fewer than N records, but never more.
 """
 
 from __future__ import annotations
@@ -40,8 +41,9 @@ class BackwardSearch:
         self.has_gaps = False
         self._missing = self._step = wanted
         self._parts: list[tuple[Sequence[int], bool]] = [(log, wanted >= len(log))]
-        """The offsets before `start`, as ordered runs. A run's flag is True if each of its offsets is known to hold a
-        record.
+        """The offsets before `start`, as (offsets, is_known) pairs in ascending order.
+
+        `is_known` is True if each of the offsets holds a record, and False if they still have to be fetched.
         """
         self._count_known()
 
@@ -55,8 +57,9 @@ class BackwardSearch:
         return range(unread[0], unread[-1] + 1)
 
     def add(self, read: range, batches: Sequence[Sequence[int]]) -> None:
-        """Records the result of a fetch. `read` is `next_range` or its beginning, and `batches` has the record offsets
-        in it.
+        """Records the result of fetching `next_range`.
+
+        `read` is the part of that range that the fetch covered. `batches` has the record offsets of each batch in it.
         """
         unread, _ = self._parts.pop()
         before, after = range(unread[0], read.start), range(read.stop, unread[-1] + 1)

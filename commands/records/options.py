@@ -37,9 +37,10 @@ def add_client(parser: argparse.ArgumentParser, kind: str) -> None:
 def client_settings(
     kind: str, options: argparse.Namespace, defaults: Mapping[str, str], told: Mapping[str, str | None]
 ) -> dict[str, Any]:
-    """Returns the librdkafka settings for Kafka's properties.
+    """Merges the client properties from all sources, and translates them into librdkafka settings.
 
-    The properties file overrides `defaults`, and `told`, from the command's options, overrides both.
+    From lowest to highest precedence, the sources are: `defaults`, the properties file, `told` (values derived from the
+    command's options), and -X.
     """
     files = [] if options.command_config is None else [options.command_config]
     in_files = client_properties(*files, servers=bootstrap_of(options))

@@ -95,7 +95,7 @@ _COLUMNS: Final[dict[Item, Callable[[Records], Iterable[Any]]]] = {
 
 
 def _as_records(headers: Sequence[Header]) -> Records:
-    """Returns headers as records, whose keys are the names."""
+    """Wraps headers as records, with each header's name as the key, so that the record formatters can print them."""
     items: list[RawRecord] = [(0, 0, name.encode(errors="surrogateescape"), value, []) for name, value in headers]
     return FetchedRecords(TopicPartition("", 0), 0, items)
 

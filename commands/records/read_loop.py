@@ -1,7 +1,7 @@
 """The loop that polls records and writes them to the output.
 
 Output is flushed as soon as no more records are available. A group's offsets are stored only for records that were
-written. A pipe takes records that its reader may never use (`| head`).
+written. A record written to a pipe counts as written, even if the reader never uses it, as with `| head`.
 """
 
 from __future__ import annotations
@@ -196,8 +196,12 @@ class ReadLoop:
 
 
 def _keep_freed_memory() -> None:
-    """Keeps glibc from returning each response's memory to the kernel, which would zero it again for the next one. That
-    costs a third of the CPU time. glibc retains twice the largest freed block; this one is never touched."""
+    """Keeps glibc from returning the memory of each fetch response to the kernel.
+
+    This allocates and frees one large block, after which glibc retains up to twice that much freed memory. Otherwise
+    the kernel would zero new pages for every response, which costs a third of the CPU time. The large block itself is
+    never written to.
+    """
     bytes(KEPT_BYTES // 2)
 
 

@@ -64,7 +64,10 @@ class _Input:
         self.is_begun = is_begun
 
     def text(self, end: bytes, *, is_last: bool) -> bytes:
-        """Returns the bytes before `end`. The end of the input also terminates the format's last field."""
+        """Reads up to the delimiter `end`, and returns the bytes before it.
+
+        With `is_last` (the template's last field), the end of the input also counts as a delimiter.
+        """
         data = self._source.until(end, RECORD_BYTES_MAX)
         self.is_begun |= bool(data)
         if data.endswith(end):
@@ -147,7 +150,10 @@ def _is_size_field(field: Field) -> bool:
 
 
 def _within(end: bytes, steps: Sequence[_Step]) -> Callable[[_Input], ProducerRecord]:
-    """Returns a parser of records that end with a delimiter, like lines, so that none can run into the next."""
+    """Returns a parser that first reads up to the record delimiter `end`, and then applies `steps` to those bytes.
+
+    So a malformed record cannot consume a part of the next one.
+    """
 
     def record(taken: _Input) -> ProducerRecord:
         text = taken.text(end, is_last=True)
@@ -261,7 +267,7 @@ def _sized_step(item: Item) -> _Step:
 
 
 def _delimited_step(part: Field | Headers, end: bytes | None, *, is_last: bool) -> _Step:
-    """Reads to a literal, or to the end of the input where there is none."""
+    """Returns the parser step that reads one field up to the delimiter `end`, or to the end of input for None."""
 
     def text_of(taken: _Input) -> bytes:
         return taken.everything() if end is None else taken.text(end, is_last=is_last)

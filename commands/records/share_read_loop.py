@@ -29,9 +29,9 @@ from protocol.records.fetched import Fetched, batches_of
 RECORDS_MAX: Final = 500
 """The most records acquired in one poll, like Java's max.poll.records."""
 DRAINED_S: Final = 2.0
-"""How long a queue's leaders must return no record before the queue counts as empty.
+"""How long fetches must keep returning nothing before a share group counts as empty.
 
-One empty response is not enough, because a leader that is still loading a partition's state also returns none.
+One empty response is not enough, because a leader also returns nothing while it loads a partition's state.
 """
 
 
@@ -72,7 +72,8 @@ class ShareReadLoop(ReadLoop):
     def _next(self, timeout_s: float) -> Records | None:
         """Returns the next acquired records, or None.
 
-        Only a call with a timeout acquires more records, because `ReadLoop` flushes its output before such a call.
+        New records are acquired only if `timeout_s` is above zero. Before such a call, `ReadLoop` has flushed the
+        earlier records to the output.
         """
         if not self._found and timeout_s:
             left = RECORDS_MAX if self._maximum is None else self._maximum - self.count
@@ -150,9 +151,10 @@ class ShareReadLoop(ReadLoop):
 
 
 def ensure_share_group(client: Client, group: str, partitions: Collection[TopicPartition], where: OffsetSpec) -> None:
-    """Creates the share group if it is missing, and sets its start offset to `where` in partitions where it has none.
+    """Creates the share group if it is missing, and sets its start offset to `where` in each partition that has none.
 
-    Otherwise a member would start at the end, for example in a topic that was created again.
+    Otherwise the group would start at the end of these partitions and skip their records, for example in a recreated
+    topic.
     """
     found = find_group(client, group)
     if found is not None and found.type != SHARE:

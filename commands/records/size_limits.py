@@ -34,7 +34,8 @@ class SizeLimits:
         """Returns the batch.size for a topic: its max.message.bytes, or Java's default batch size if that cannot be
         read.
 
-        Every topic in use has to accept batches of Java's default size.
+        The fallback is safe, because a topic that rejected batches of that size would not work with Java producers
+        either.
         """
         limit = self._read_limit(topic)
         return _JAVA_BATCH_BYTES if limit is None else max(limit, 1)

@@ -1,7 +1,8 @@
 """Selects the records of a range of times. Pure.
 
-Producers choose timestamps, so a record of the range can follow any number of later ones, and no request of Kafka's
-finds it. Reading therefore continues for a while after the first later record.
+Producers choose timestamps, so a record within the range can come after any number of records with later timestamps.
+Kafka has no request that finds such a record. Reading therefore continues for a while after the first record past the
+end of the range.
 """
 
 from __future__ import annotations
@@ -46,15 +47,16 @@ class TimeRange:
     def __init__(self, since_ms: int | None, until_ms: int, lookahead_bytes: float) -> None:
         """Selects records from `since_ms` up to, but not including, `until_ms`.
 
-        A partition ends after `lookahead_bytes` without a record in the range. With 0, it ends at the first record
-        outside.
+        Once a partition has had a record past `until_ms`, reading it stops after `lookahead_bytes` without a record in
+        the range. With 0, it stops at that first record.
         """
         self.until_ms = until_ms
         self._since_ms = -(1 << 63) if since_ms is None else since_ms
         self._lookahead_bytes = lookahead_bytes
         self._skipped_bytes: dict[TopicPartition, int] = {}
-        """The bytes read since the last record in the range, for each partition that has had a record past the
-        range.
+        """The bytes read since each partition's last record within the time range.
+
+        A partition is added here when it first has a record past the end of the range.
         """
         self.incomplete: set[TopicPartition] = set()
         """The partitions whose reading has stopped, although their unread part may have more records in the time

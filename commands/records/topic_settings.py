@@ -40,7 +40,7 @@ class TopicSettings:
 def is_allowed(client: Client, topic: str, operation: Operation) -> bool:
     """Whether the user may perform an operation on a topic, according to the metadata. True if that is unknown.
 
-    Simply trying would put a denied request into the audit log and into `doctor` for each run of the command.
+    The operation is not simply attempted, because each denial would appear in the audit log and in `doctor`.
     """
     request = MetadataRequest(
         topics=[MetadataRequest.MetadataRequestTopic(name=topic)],

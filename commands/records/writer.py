@@ -131,8 +131,8 @@ class Writer:
     def _translate_errors(self) -> Iterator[None]:
         """Turns librdkafka's exceptions into ClientError.
 
-        A producer first requests a producer id, which needs write access to some topic. Without that, the error names
-        the cluster.
+        A user who may write to no topic at all gets CLUSTER_AUTHORIZATION_FAILED when the producer requests its id.
+        That error is misleading, so it is reported as a missing write permission on the topic.
         """
         errors = library()
         with as_client_errors():
@@ -152,8 +152,11 @@ class Writer:
             warn(error)
 
     def _drop_refused(self) -> None:
-        """Discards the pending records after an authentication failure, as Java's producer does; librdkafka would retry
-        until they time out. If records have been written, the other nodes still accept theirs."""
+        """Discards the pending records after an authentication failure, as Java's producer does.
+
+        librdkafka would retry them until they time out. Nothing is discarded if an earlier record was written, because
+        other brokers may still accept the login.
+        """
         if self._is_refused and not self._has_written:
             self._is_refused = False
             self._producer.purge(in_flight=False)

@@ -171,8 +171,8 @@ class SchemaCopy:
     def _changed_settings(self) -> dict[str | None, dict[str, Any]]:
         """Returns the settings that must change in the destination, by subject or context.
 
-        A context's defaults are copied only if they affect no other subject of the destination. Otherwise each copied
-        subject gets them as its own settings.
+        A context's default settings are copied only if the destination has no other subjects in that context. Otherwise
+        they are set on each copied subject, so that the other subjects are not affected.
         """
         source = self.source.registry
         destination = self._destination.registry

@@ -40,9 +40,9 @@ def add_registry(parser: argparse._ActionsContainer, *, is_again: bool = False) 
 
 
 def usual_url(bootstrap: str) -> str | None:
-    """Returns the registry address of a local node with default settings.
+    """Returns the default registry URL if `bootstrap` is a local node on the default Kafka port, and otherwise None.
 
-    A node on another port is another cluster, where the same ids mean other schemas.
+    A node on another port is a different cluster. The default registry would decode its records with the wrong schemas.
     """
     for host, port in parse_addresses(bootstrap):
         if host.lower() in LOCAL_HOSTS and port == DEFAULT_PORT:

@@ -27,9 +27,10 @@ FIRST_POINT_S: Final = 60.0
 
 
 def check_same_history(setup: NodeSetup, latest: PointHeader) -> None:
-    """Raises SetupError if the new backup URL holds another history of this cluster, from before or after a restore.
+    """Checks that this cluster can continue the backup at its new backup URL, whose newest point is `latest`.
 
-    `latest` is the newest point at that URL. The cluster would be fenced from writing to such a backup.
+    Each restore starts a new generation of the cluster. SetupError is raised if the backup belongs to another
+    generation, because the cluster would be fenced from writing to it.
     """
     settings = read_stored_settings(setup.node) or {}
     if latest.generation not in (settings.get(GENERATION) or setup.key.cluster_id, settings.get(TAKE_OVER)):
@@ -43,7 +44,8 @@ def check_same_history(setup: NodeSetup, latest: PointHeader) -> None:
 def check_agreement(setup: NodeSetup, cluster: Membership, known: Sequence[ClusterKey]) -> bool:
     """Whether all other nodes are running with this host's backup URL and secret.
 
-    If they are, an outdated marker that says the backup has moved is removed from its store.
+    If they are, this URL is the current one. So if its store has a marker saying that the backup has moved elsewhere,
+    the marker is removed.
     """
     installation, key = setup.installation, setup.key
     others = [each for each in cluster.members.values() if each.id % NODE_IDS_APART != setup.node.id]

@@ -1,6 +1,7 @@
 """`init --encrypt-backup`: adds a backup secret to the cluster key, and tells the owner what is encrypted.
 
-The secret of a backup URL never changes. Only a return to an earlier, unencrypted backup removes the secret from a key.
+The secret of a backup URL never changes. A cluster key loses its secret only if the cluster goes back to an earlier,
+unencrypted backup.
 """
 
 from __future__ import annotations
@@ -33,7 +34,8 @@ def apply_option(
 ) -> ClusterKey:
     """Applies --encrypt-backup, and returns the cluster key with the secret for its backup URL.
 
-    A new secret is created, or taken from `given`, unless the backup at that URL already uses the key's secret.
+    The key keeps its secret if the backup at that URL already uses it. Otherwise the key gets the secret in `given`, or
+    a new random one.
     """
     if not options.encrypt_backup:
         return key

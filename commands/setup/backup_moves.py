@@ -2,11 +2,12 @@
 
 Without the marker in the old store, an older copy of the cluster key would restore outdated records.
 
-The store to which the cluster writes has no marker. Only the setup commands change markers, so a fork or a read-only
-restore never marks its source.
+The current store has no marker. Only the setup commands change markers, so a fork or a read-only restore leaves the
+backup that it reads unmarked.
 
-A marker holds the new URL, and is encrypted like its store. A restore of an earlier backup may lack the secret of the
-later one. Its marker is then plain, and has the cluster's id in a second line, because the store may be another's now.
+A marker holds the new URL, and is encrypted like its store. If that store's secret is not available, as after restoring
+an earlier backup, the marker is written unencrypted. It then has the cluster id on a second line, because another
+cluster may be using the store by now.
 """
 
 from __future__ import annotations
@@ -56,8 +57,9 @@ def read_store_state(installation: Installation, key: ClusterKey, known: Sequenc
 
 
 def follow_markers(installation: Installation, key: ClusterKey, known: Sequence[ClusterKey]) -> Iterator[ClusterKey]:
-    """Yields a cluster key for each URL to which the backup has moved in turn, as far as `known` keys can read the
-    markers.
+    """Follows the "backup has moved" markers from the backup of `key`, and yields a cluster key for each new URL.
+
+    The `known` keys supply the secrets and credentials for these URLs. The chain ends at a marker that cannot be read.
     """
     seen = {key.backup_url}
     with suppress(SetupError):
@@ -77,8 +79,9 @@ def check_not_moved(installation: Installation, key: ClusterKey, known: Sequence
 
 
 def list_left_backups(installation: Installation, key: ClusterKey, known: Sequence[ClusterKey]) -> list[ClusterKey]:
-    """Returns a key for each backup other than the current one: those in the `known` keys, and those their markers lead
-    to.
+    """Returns a cluster key for each backup URL that the cluster has used, except the current URL in `key`.
+
+    The URLs come from the `known` keys, and from following the "backup has moved" markers in their stores.
     """
     named = {each.backup_url: each for each in (*known, key) if each.backup_url}
     later = {each.backup_url: each for start in named.values() for each in follow_markers(installation, start, known)}

@@ -59,8 +59,9 @@ def apply_backup_options(key: ClusterKey, options: argparse.Namespace) -> Cluste
 
 
 def _check_names(file: Path, variables: dict[str, str], prefix: str | None) -> None:
-    """Checks the variable names in a credentials file. A store would ignore a misspelt one, and try the machine's cloud
-    role.
+    """Checks the variable names in a credentials file.
+
+    The object store's client would ignore a misspelt name, and silently fall back to the machine's cloud role.
     """
     if prefix and not any(name.startswith(prefix) for name in variables):
         warn(f"{file} has no credentials for this store: their names begin with {prefix}")
@@ -92,7 +93,8 @@ def open_backup(installation: Installation, key: ClusterKey) -> Iterator[ObjectS
 def open_raw_store(installation: Installation, key: ClusterKey) -> Iterator[ObjectStore]:
     """Opens the backup's object store without encryption, and turns its errors into SetupError.
 
-    It uses the environment that the node will have, because success with the caller's own would prove nothing.
+    The store is opened with the environment variables that the node will have. The caller's own credentials might work
+    where the node's do not.
     """
     assert key.backup_url is not None
     if (folder := find_folder(key)) is not None and not folder.is_dir():
@@ -177,7 +179,11 @@ def read_latest_point(installation: Installation, key: ClusterKey) -> PointHeade
 
 
 def plan_folder_access(plan: Plan, installation: Installation, key: ClusterKey) -> None:
-    """Makes sure that the node can write to a backup in a folder. Only an empty folder gets another owner."""
+    """Checks that the service user can write to the folder of a `file://` backup.
+
+    If not, and the folder is empty, a step that changes its owner is added to the plan. A folder with contents raises
+    SetupError instead.
+    """
     folder = find_folder(key)
     user_id = choose_user_id(installation, key.user_id)
     if folder is None:

@@ -1,7 +1,7 @@
 """The cluster's certificate authority (CA), and the certificates that it issues.
 
-They are valid for a hundred years. Every node has the CA's private key, so an earlier expiry would stop no thief, and
-would only stop a cluster that nobody attends to.
+They are valid for a hundred years. Every node has the CA's private key, so anyone who steals a node's files can issue
+new certificates. A shorter validity would therefore add no security, and would make an unattended cluster fail.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""`barnabas change-address`: gives this machine's node another name or address, and tells it those of the others.
+"""`barnabas change-address`: changes the local node's host name or address, and its addresses for the other nodes.
 
 It needs no running cluster, since all addresses may have changed at once. The controllers find each other through their
 files, and then update the addresses that the quorum has stored.

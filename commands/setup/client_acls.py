@@ -48,15 +48,19 @@ class RequestedAccess(NamedTuple):
     monitors: bool = False
     registers_schemas: bool = False
     dead_letters: bool = True
-    """Whether the prefix of dead letter topics is free for all clients."""
+    """Whether the client may get access to dead letter topics named `dlq.NAME.*`.
+
+    False if that prefix is already in use.
+    """
     updates_folder: bool = False
-    """Whether `--update-settings` updates a folder from the time before clients had dead letter topics."""
+    """Whether `--update-settings` is updating an older settings folder, whose client lacks dead letter ACLs."""
 
 
 def choose_rules(name: str, present: Set[Rule], requested: RequestedAccess, *, is_new: bool) -> set[Rule]:
     """Returns the complete set of ACL rules that an application's user should have.
 
-    An existing user gets only the rules that an option asks for, because the owner may have revoked the others.
+    An existing user keeps its `present` rules, and gains only what is `requested`. The default rules are not added
+    again, because the administrator may have removed them on purpose.
     """
     rules = {*present, *requested.copied}
     gets_own_prefix = is_new and not requested.copied
@@ -83,9 +87,7 @@ def choose_rules(name: str, present: Set[Rule], requested: RequestedAccess, *, i
 
 
 def find_schema_denials(acls: Mapping[Pattern, Iterable[Entry]], name: str, rules: Set[Rule]) -> dict[str, set[Rule]]:
-    """Returns the deny rules that keep the client `name` from registering schemas, by user: the client itself, or
-    `*`.
-    """
+    """Returns the deny ACLs that keep the client `name` from registering schemas, by user (`name` or `*`)."""
     by_user = {name: rules, WILDCARD: find_rules(acls, WILDCARD)}
     return {user: found for user, own in by_user.items() if (found := set(filter(_denies_registering, own)))}
 
@@ -103,10 +105,10 @@ def _allow_prefix(prefix: str) -> set[Rule]:
 
 
 def _deny_internal_names() -> set[Rule]:
-    """Returns the deny rules that protect internal topics and the registry's group from a client with access to all
-    names.
+    """Returns the deny ACLs that keep a client with wildcard access away from internal topics and the registry's group.
 
-    Each topic is named, rather than a prefix, because frameworks use underscores too, as in `__debezium-heartbeat`.
+    The topics are listed by name. Denying the prefix `__` would also block framework topics such as
+    `__debezium-heartbeat`.
     """
     topics = {*INTERNAL_TOPICS, PROGRESS_TOPIC} - {SCHEMAS_TOPIC}
     hidden = [REGISTRY_GROUP, *(_match_name(ResourceType.TOPIC, each) for each in topics)]

@@ -1,8 +1,8 @@
 """An application's settings, in the form that each client library takes. Pure.
 
 With their defaults, libraries look for a new leader only after a request to a silent node has timed out, which takes up
-to a minute. So the settings refresh the metadata often, and shorten the timeouts. A producer repeats a write that has
-timed out, so it gets a short request timeout only where it is idempotent.
+to a minute. So the settings refresh the metadata often, and shorten the timeouts. Only idempotent producers get a short
+request timeout, because retrying a timed-out write could otherwise duplicate records.
 """
 
 from __future__ import annotations
@@ -38,9 +38,11 @@ _JAVA: Final = {
     "send.buffer.bytes": "-1",
 }
 _FETCH_LIMIT: Final = {"fetch.max.bytes": str(3 << 20)}
-"""The fetch size limit for consumers: as much as three brokers can send over 10 Mbit/s within the request timeout.
+"""The fetch.max.bytes for consumers.
 
-The brokers cannot detect a slow link behind a proxy themselves.
+Responses from three brokers then fit through 10 Mbit/s within the request timeout.
+
+The client has to set this limit, because brokers cannot detect a slow link behind a proxy.
 """
 _LIBRDKAFKA: Final = {
     "topic.metadata.refresh.interval.ms": str(_REFRESH_MS),
@@ -59,8 +61,9 @@ _PYTHON_PRODUCER: Final = {**_PYTHON, "request_timeout_ms": _REQUEST_TIMEOUT_MS,
 
 _SPRING_PREFIX: Final = "spring.kafka.properties."
 _CONNECT_PREFIXES: Final = ("", "producer.", "consumer.", "admin.")
-"""The prefixes under which Kafka Connect needs each setting, as a worker does not pass its own to its connectors'
-clients.
+"""The prefixes under which each setting is repeated for Kafka Connect.
+
+A worker does not pass its own settings to the producers, consumers and admin clients of its connectors.
 """
 
 

@@ -45,7 +45,10 @@ class _Format(msgspec.Struct):
 class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
     cluster_id: str
     serial: int = 1
-    """The generation of the key's CA. `replace-key` increments it, so that no host goes back to a leaked key."""
+    """The number of the key's CA, starting at 1.
+
+    `replace-key` increments it, so that hosts can reject a leaked older key.
+    """
     ca_certificate: bytes
     ca_private_key: bytes
     brokers: tuple[str, ...] = ()
@@ -59,7 +62,7 @@ class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
     watch_variables: dict[str, str] = {}
     """The environment variables with the alert receivers that the watchers of all hosts share."""
     settings_revision: int = 0
-    """The highest value in `revisions`. Releases up to 0.6.0 keep only this number, and add 1 for each change."""
+    """The highest value in `revisions`. Releases up to 0.6.0 know only this field, and increment it for each change."""
     revisions: dict[str, int] = {}
     """The revision of each part of the key, such as the CA or the backup, so that an older copy cannot undo a
     change.
@@ -97,8 +100,9 @@ class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
         }
 
     def revision_of(self, part: str) -> int:
-        """Returns the revision of one part of the key: 0 if it has never been set, and for the CA of an older
-        release.
+        """Returns the revision of one part of the key, such as its CA or its backup.
+
+        The result is 0 if the part has never been set, or if it is the CA of a key from an older release.
         """
         is_set = part in self.watch_variables or (part in (BACKUP, CREDENTIALS) and self.backup_url is not None)
         return self.revisions.get(part, self.settings_revision if is_set else 0)
@@ -155,14 +159,14 @@ def create_next_key(old: ClusterKey) -> ClusterKey:
 def renew_revisions(key: ClusterKey, *parts: str) -> ClusterKey:
     """Returns the key with a new revision for each of `parts`.
 
-    A revision is the time in milliseconds, which also orders the changes of hosts that lack each other's keys. It rises
-    even if the clock is behind.
+    A revision is the current time in milliseconds, so changes made independently on different hosts can be ordered. If
+    the clock is behind, the key's highest revision plus one is used instead.
     """
     return key.with_revisions(dict.fromkeys(parts, max(key.settings_revision + 1, time.time_ns() // 1_000_000)))
 
 
 def count_revision(old: ClusterKey, new: ClusterKey) -> ClusterKey:
-    """Returns the new key, with a new revision for each part that differs."""
+    """Returns `new`, with a new revision for each part, such as the CA or the backup, that differs from `old`."""
     return renew_revisions(new, *(part for part, value in new.parts.items() if value != old.parts.get(part)))
 
 

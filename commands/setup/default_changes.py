@@ -1,8 +1,9 @@
 """Lists the changes to generated defaults since 0.4.0, and decides which of them an older file gets. Pure.
 
 The builders (`node_settings.py`, `units.py`) give today's defaults. A row of `DEFAULT_CHANGES` says what earlier
-releases wrote instead, so a key that has any other value is the user's edit. A file's header has its revision: the
-number of rows that have been considered for it. Each row therefore applies once, and a user can undo it for good.
+releases wrote instead, so a key that has any other value is the user's edit. A file's header records its revision,
+which is the number of rows already processed for that file. So each row is applied only once, and a user can revert its
+change permanently.
 """
 
 from __future__ import annotations
@@ -47,7 +48,7 @@ DEFAULT_CHANGES: Final[list[DefaultChange]] = [
     DefaultChange("barnabas.service", "Service.CapabilityBoundingSet", "hardening", is_for_new_files_only=True),
     DefaultChange("server.properties", "barnabas.topic.min.replicas", "applications get three replicas"),
 ]
-"""All changes to generated defaults, oldest first. A revision counts rows, so only append, and never remove one."""
+"""All changes to generated defaults, oldest first. Only append to this list, because files store a position in it."""
 
 
 class Upgrade(NamedTuple):
@@ -58,7 +59,7 @@ class Upgrade(NamedTuple):
     edited: dict[str, DefaultChange]
     """The keys that have a new default, but keep the value that the user has set."""
     excluded: set[str]
-    """The keys that keep a former default. If they are absent, not even a change of address or folder adds them."""
+    """The keys whose new default applies only to new files. If this file lacks such a key, no command adds it."""
 
 
 def plan_upgrade(file: str, revision: int, present: Mapping[str, str]) -> Upgrade:
@@ -99,7 +100,7 @@ def read_header(text: str) -> str:
 def update_header(text: str) -> str:
     """Returns a generated file's text with this release's header.
 
-    A newer release's header stays, or that release would apply its default changes a second time.
+    A header from a newer release is kept. Otherwise that release would later apply its default changes a second time.
     """
     return text if read_revision(text) > len(DEFAULT_CHANGES) else set_header(text, format_header())
 

@@ -44,10 +44,10 @@ def read_variables(file: Path, *, is_for_systemd: bool = False) -> dict[str, str
 
 
 def read_credentials(file: Path) -> dict[str, str]:
-    """Reads an object store's credentials from a file of NAME=VALUE lines. A comment may follow a value, unlike for
-    systemd.
+    """Reads an object store's credentials from a file of NAME=VALUE lines.
 
-    The store would blame any typing error on the keys, so doubtful lines raise SetupError or ClientError.
+    Unlike in systemd's files, a comment may follow a value. Suspicious lines raise SetupError or ClientError, because
+    the store would report a typing error only as invalid credentials.
     """
     variables: dict[str, str] = {}
     for number, line in read_entries(file):

@@ -21,8 +21,9 @@ from config.property_writer import set_properties
 _SHOWN_KEYS: Final = re.compile(
     r".*(servers|brokers|listeners|host|host\.name|port|url|factor|isr|roles|dirs|node\.id|client\.auth)"
 )
-"""Matches the keys whose values the plan may show. It also shows those of units, and of broker keys that are not
-secret.
+"""Matches keys whose values are safe to print in a plan.
+
+The plan also prints the values in systemd units, and those of broker settings that are not secret.
 """
 _ADVICE: Final = "Keep this line. You may edit the others: commands change only the keys in their plan."
 
@@ -91,9 +92,9 @@ def plan_settings(
 
     `before` and `after` are the generated settings without and with the command's change.
 
-    In an existing file, a key that is equal in both stays as it is, because any other value is the user's edit.
-    `overrides` apply in any case; None removes a key. An upgrade also applies the defaults that are newer than the
-    file.
+    In an existing file, only the keys that differ between the two are changed, so the user's edits to other keys are
+    kept. `overrides` are always applied, and a value of None removes the key. With `is_upgrade`, defaults that have
+    changed since the file was written are applied too.
     """
     form = _FORMATS[file.suffix]
     if not file.exists():

@@ -1,4 +1,7 @@
-"""Finds a backup secret given outside the cluster key, such as in the environment. A command must use it, or fail."""
+"""Finds a backup secret that the user supplied outside the cluster key, such as in an environment variable.
+
+A command must either use this secret or fail. It must never ignore it silently.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,8 @@ def find_given_secret(
 ) -> GivenSecret | None:
     """Returns the backup secret given in the environment or in a settings file, or None.
 
-    `key` is the current one of the host's `known` keys. Raises SetupError for an invalid secret, or two different ones.
+    `known` has all cluster keys on this host, and `key` is the current one. Raises SetupError for an invalid secret, or
+    two different ones.
     """
     found = list(_find_in(os.environ, "the environment"))
     if options.given_settings:

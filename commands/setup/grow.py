@@ -1,7 +1,8 @@
 """`barnabas cluster grow`: gives a cluster three voters and three replicas of everything, while clients run.
 
-Each step compares the cluster with the goal, so a repeated command continues. The first node restarts once, because
-Kafka's default replication factors are read-only; that happens only when the others can take over.
+Each step compares the cluster with the goal, so running the command again resumes it. The first node has to restart
+once, because the default replication factors cannot be changed at runtime. The restart waits until the other nodes can
+take over.
 """
 
 from __future__ import annotations

@@ -220,9 +220,9 @@ def _wait_for_replicas(setup: NodeSetup) -> None:
 
 
 def _set_users(setup: NodeSetup) -> None:
-    """Sets the built-in users' passwords from the cluster key, if the cluster has never had them.
+    """Sets the built-in users' passwords to those derived from the cluster key, if that has not been done yet.
 
-    Otherwise it only warns about passwords that differ, because they may have been replaced after a leak.
+    If it has, a password that differs only causes a warning, because it may have been replaced after a leak.
     """
     installation, key = setup.installation, setup.key
     address, ca = Address(setup.node.host, setup.node.ports.clients), read_client_ca(installation)

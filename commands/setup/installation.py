@@ -39,8 +39,9 @@ class Installation:
         self.default_data = SYSTEM_DATA if self.is_system else self.folder / "data"
         self.key = self.folder / "cluster.key"
         self.applied_key = self.folder / ".applied.key"
-        """The path of the copy of the cluster key from which the files were generated. Releases up to 0.6.0 do not
-        maintain it.
+        """The path of a hidden copy of the cluster key that the node's files were generated from.
+
+        Releases up to 0.6.0 do not update this copy.
         """
         self.ca = self.folder / "ca.pem"
         self.node_store = self.folder / "node.pem"
@@ -53,14 +54,20 @@ class Installation:
         self.watch_variables = self.folder / "watch.env"
         # These exist only while a command is unfinished.
         self.founding_key = self.folder / ".founding.key"
-        """The path of the key of a cluster that has never run. Only this file allows `init` to format a disk."""
+        """The path where `init` keeps a new cluster's key until the disk is formatted.
+
+        `init` formats a disk for a new cluster only while this file exists.
+        """
         self.next_key = self.folder / ".next.key"
         self.restore_marker = self.folder / ".restoring"
         self.restart_marker = self.folder / ".restart-needed"
         self.key_notice = self.folder / ".key-unsaved"
-        """The path of the pending reminder to save the changed cluster key, which a repeated command prints again."""
+        """The path of a file with the reminder to save the changed cluster key.
+
+        The file stays until the command succeeds, so that the reminder is printed again after an interruption.
+        """
         self.users_marker = self.folder / ".users-needed"
-        """The path of a marker that exists while the cluster still lacks the built-in users' passwords from its key."""
+        """The path of a marker file that exists until the built-in users' passwords are set from the cluster key."""
         self._lock: int | None = None
 
     @property
@@ -78,10 +85,10 @@ class Installation:
         return read_key(self.key) if self.key.exists() else None
 
     def read_applied_key(self) -> ClusterKey | None:
-        """Returns the key from which the node's files were generated, or None.
+        """Returns the cluster key that the node's files were generated from, or None.
 
-        The file is hidden, and so survives `rm *`. It therefore counts only if server.properties names the same
-        cluster.
+        The key is ignored unless server.properties has the same cluster id. It is in a hidden file, which could be left
+        over from an earlier cluster after `rm *`.
         """
         if not (self.applied_key.exists() and self.server_settings.exists()):
             return None
@@ -89,7 +96,7 @@ class Installation:
         return key if read_properties(str(self.server_settings)).get(CLUSTER_ID_KEY) == key.cluster_id else None
 
     def read_key_in_use(self) -> ClusterKey:
-        """Returns a cluster key whose CA the node trusts, even if another key was copied over cluster.key."""
+        """Returns the key in cluster.key if the node trusts its CA, or else the key its files were generated from."""
         key = read_key(self.key)
         return key if self.trusts(key) else self.read_applied_key() or key
 

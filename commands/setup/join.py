@@ -1,7 +1,7 @@
 """`barnabas join`: adds a node, rebuilds an emptied one, or replaces a dead one.
 
-It formats a disk only after the running cluster has responded, and the new directory gets a vote only once it has
-caught up. Auto-join stays off, so a replaced machine that returns cannot ask for its vote.
+It formats a disk only after the running cluster has responded, and the node becomes a voter only once it has caught up.
+Auto-join stays off, so that a replaced machine that comes back cannot make itself a voter again.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The effects of a changed cluster key on a host: its key files, its variables, and the request to save the key."""
+"""Applies a changed cluster key to a host: writes the key files and node.env, and reminds the user to save the key."""
 
 from __future__ import annotations
 
@@ -29,9 +29,10 @@ def plan_key_file(file: Path, key: ClusterKey, present: ClusterKey | None) -> li
 def plan_key_files(
     installation: Installation, key: ClusterKey, installed: ClusterKey | None
 ) -> tuple[list[FileChange], list[FileChange]]:
-    """Plans writing the cluster key. Returns the changes to make before the generated files, and those to make after.
+    """Plans writing the cluster key, as two lists of changes: one to make before the generated files, and one after.
 
-    The applied key is updated last, so that a repeated command can see what an interrupted one has left to do.
+    The second list updates the hidden copy (`applied_key`) that records which key the files were generated from. It
+    comes last, so that a later run can detect an interrupted one and finish it.
     """
 
     def record(content: ClusterKey) -> list[FileChange]:
@@ -47,10 +48,12 @@ def plan_key_files(
 def choose_node_variables(
     installation: Installation, key: ClusterKey, before: Sequence[ClusterKey]
 ) -> dict[str, str | None]:
-    """Returns the variables to force in node.env, with None for one to remove. `before` has the host's previous keys.
+    """Returns the variables to overwrite in node.env. A value of None removes the variable.
 
-    A user's edit of the backup secret is overwritten, because the saved key could not restore that backup. An edit of
-    the credentials is kept until the backup changes. A value from any of the host's keys does not count as an edit.
+    `before` has the host's previous cluster keys. A variable that still has its value from one of them is updated.
+
+    If the user has edited the backup secret, the edit is overwritten, because the saved key could not restore a backup
+    with another secret. Edited credentials are kept until the backup's URL or secret changes.
     """
     present = read_settings(installation.node_variables)
     names = {name for each in before for name, value in each.node_variables.items() if present.get(name) == value}
@@ -62,9 +65,10 @@ def choose_node_variables(
 
 
 def find_unapplied_variables(installation: Installation, old: ClusterKey, key: ClusterKey) -> list[str]:
-    """Returns a warning for each variable of the cluster key that node.env or watch.env lacks or has differently.
+    """Returns a warning for each variable of the cluster key that is missing or different in node.env or watch.env.
 
-    This is for a host without an applied key, where a user's edit cannot be told from an overwritten cluster key.
+    This is for a host with no record of the key that its files were generated from. There, a difference may come from a
+    user's edit or from an overwritten cluster.key, so the files are not changed.
     """
     files = [(installation.watch_variables, old.watch_variables, key.watch_variables)]
     if old.backup == key.backup:
@@ -83,7 +87,7 @@ def build_notice(
 ) -> list[str]:
     """Returns the lines that ask the user to save the changed cluster key. There are none if nothing important changed.
 
-    `before` has the host's previous keys, beginning with the applied one.
+    `before` has the host's previous keys, beginning with the key that its files were generated from.
     """
     changed = {name for each in before for name in describe_changes(each, key)}
     has_new_settings = not changed.isdisjoint(SETTINGS)

@@ -1,7 +1,8 @@
 """Keeps the dynamic settings of a retired node or disk from applying to its successor.
 
-Kafka stores a broker's settings under its id, and a cordon under the paths of its directories. Both outlive the
-machine. Only a running broker accepts a change of them, so they are removed after the new node or disk has started.
+Kafka stores dynamic settings by broker id, and cordons by directory path. So a new machine or disk with the same id or
+path inherits them. They can be changed only while the broker runs, so they are removed after the new node or disk has
+started.
 """
 
 from __future__ import annotations
@@ -43,7 +44,8 @@ def plan_removal(setup: NodeSetup, directories: LogDirectories, *, is_new_member
 def warn_of_cordon(setup: NodeSetup) -> None:
     """Warns if the node or one of its log directories is cordoned.
 
-    The cordon is not removed, because a repeated command cannot tell a new disk from a retired one.
+    The cordon is not removed, because it may be intended: on a repeated run, the command cannot tell whether the disk
+    is new or decommissioned.
     """
     node_id = setup.node.id
     try:

@@ -22,8 +22,9 @@ class LogDirectories(NamedTuple):
 
 
 def list_directories(installation: Installation, node: NodeSpec) -> list[Path]:
-    """Returns the node's log directories, the metadata directory first. That one is `node.data`, whatever the file
-    says.
+    """Returns the node's log directories, beginning with the metadata directory.
+
+    The metadata directory is always `node.data`, even if server.properties names another one.
     """
     if not installation.is_set_up:
         return [node.data]
@@ -35,7 +36,8 @@ def list_directories(installation: Installation, node: NodeSpec) -> list[Path]:
 def read_directories(installation: Installation, node: NodeSpec) -> LogDirectories:
     """Sorts the node's log directories into formatted and unformatted ones.
 
-    A failed or damaged disk without the metadata is left out, because the node starts without it and reports it.
+    An unreadable directory is left out, unless it is the metadata directory. The node can start without it, and reports
+    the failure itself.
     """
     found = LogDirectories([], [])
     for each in list_directories(installation, node):
@@ -75,7 +77,8 @@ def has_partitions(directory: Path) -> bool:
 def ask_about_empty(plan: Plan, directories: LogDirectories) -> None:
     """Makes the plan ask for confirmation before it formats an empty log directory, which may be an unmounted disk.
 
-    A node with only one directory is not asked, because the loss of that directory is the reason for the command.
+    There is no question if the node has only one directory, because the user runs the command to replace exactly that
+    directory.
     """
     if directories.unformatted and len(directories.formatted) + len(directories.unformatted) > 1:
         plan.ask(

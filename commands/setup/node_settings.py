@@ -71,7 +71,7 @@ class NodeSpec(NamedTuple):
     is_controller: bool = True
 
     def find_data(self) -> Path:
-        """Returns `data`, or the node's folder in it if the user has added `--processes` to the service."""
+        """Returns the node's data folder: `data`, or a subfolder of it if the service runs with `--processes`."""
         return Path(find_own_folder(str(self.data), self.id))
 
     @property

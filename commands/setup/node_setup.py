@@ -73,9 +73,10 @@ class NodeSetup:
         None.
         """
         self.must_save_key = False
-        """Whether the user must be told to save the cluster key again.
+        """Whether the user must be reminded to save the cluster key again.
 
-        `plan_files` sets this for a new CA, backup or receiver. For other changes, a command sets it before that call.
+        `plan_files` sets this if the CA, the backup or an alert receiver changes. To force the reminder for another
+        change, set it before calling `plan_files`.
         """
 
     @property
@@ -84,7 +85,7 @@ class NodeSetup:
 
     @property
     def is_running(self) -> bool:
-        """Whether the node ran before the command, and keeps its data."""
+        """Whether the node was running when the command started, and the command does not replace its data."""
         return self._is_running
 
     @property
@@ -159,7 +160,7 @@ class NodeSetup:
                 self.plan.add(f"Create the system user {SERVICE_USER}", lambda: create_service_user(user_id))
 
     def plan_backup_move(self, known: Sequence[ClusterKey]) -> None:
-        """Plans to mark the other backups in the `known` keys as moved to the current backup URL."""
+        """Plans to write a "backup has moved" marker into each earlier backup that the `known` keys name."""
         if left := backup_moves.list_left_backups(self.installation, self.key, known):
             urls = ", ".join(str(each.backup_url) for each in left)
             move = partial(backup_moves.record_move, self.installation, self.key, left)
@@ -171,7 +172,8 @@ class NodeSetup:
         """Plans writing the cluster key and the node's generated files, and notes whether the node must restart.
 
         `old_key` is the key from which the present files were generated. `receivers` are this host's own alert
-        receivers. `key_file` is where to write the key of a cluster that has never run.
+        receivers. For a new cluster, `key_file` is the temporary path to which the key is written instead of
+        cluster.key.
         """
         installation = self.installation
         old_node = read_spec(installation) if installation.is_set_up else self.node
@@ -285,8 +287,9 @@ class NodeSetup:
         say(*(f"      {line}" for line in notice or build_notice(self.installation, self.key, [], is_required=True)))
 
     def plan_format(self, directories: LogDirectories, *, founds_cluster: bool = False) -> None:
-        """Plans to format the unformatted log directories. A node that has its metadata keeps running until its
-        restart.
+        """Plans to format the unformatted log directories.
+
+        If the metadata directory is not among them, a running node is not stopped for this. It is restarted afterwards.
         """
         installation = self.installation
         words = [f"--cluster-id={self.key.cluster_id}", f"--config={installation.server_settings}"]
@@ -326,7 +329,8 @@ class NodeSetup:
     def plan_start(self) -> None:
         """Plans to start the node, to restart it if needed, or to check that it is ready.
 
-        If the quorum can do without the node, a restart first waits until the node can stop without an outage.
+        Before a restart, the step waits until the node can stop without an outage. It does not wait if the quorum
+        depends on this node, because an outage is then unavoidable.
         """
         if not self.is_running:
             self.plan.add(f"Start node {self.node.id}", self.start_and_wait)
@@ -376,10 +380,13 @@ class NodeSetup:
         return missing
 
     def wait_unless_quorum_is_down(self, required: Sequence[str] = ()) -> list[str]:
-        """Waits until the started node is ready, or returns the controllers that it may be waiting for.
+        """Waits until the started node is ready, unless it depends on controllers that are down.
 
-        The node needs those in `required` even with a quorum. Counting the key's addresses would not show a quorum,
-        because they include replaced machines, and lack those that have joined later.
+        Returns the addresses of the controllers that are down in that case, and otherwise an empty list. The node needs
+        a quorum, and also each controller in `required`.
+
+        The responding controllers are asked whether the quorum has a leader. Counting them would not work, because the
+        cluster key may list replaced machines, and lack machines that joined later.
         """
         controllers = {*self.key.controllers, *required}
         missing = self._find_missing(controllers)

@@ -25,8 +25,9 @@ def warn_of_faulty_nodes(client: Client, nodes: Iterable[int]) -> None:
 
 
 def check_own_ports(setup: NodeSetup, client: Client, *, is_new: bool) -> None:
-    """Raises SetupError unless the other nodes can reach this node. A new node is then stopped, so it gets no
-    partitions.
+    """Raises SetupError unless the other nodes can reach this node.
+
+    If they cannot, a new node is stopped first, so that no partitions are assigned to it.
     """
     closed = _find_closed_ports(client, setup.node.id)
     for each in closed:

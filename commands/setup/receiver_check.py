@@ -1,4 +1,4 @@
-"""Tries the receivers that a host is about to get, with the watcher's own user and environment."""
+"""Sends a test alert to a host's new alert receivers, with the user and environment that `doctor --watch` will have."""
 
 from __future__ import annotations
 

@@ -1,7 +1,8 @@
 """`barnabas replace-key`: replaces a leaked key, with the CA and every generated password.
 
 No node ever trusts both CAs, so a cluster is down until most of its voters have the new key. The passwords change
-first, so that the restarts end the old ones' connections even on nodes that do not revoke sessions.
+before the nodes restart. The restarts then close all connections that used the old passwords, even on nodes that do not
+revoke sessions.
 """
 
 from __future__ import annotations
@@ -136,9 +137,10 @@ def _plan_client_folders(
 
 
 def _end_tokens(setup: NodeSetup, missing: list[str]) -> None:
-    """Revokes all delegation tokens by storing the built-in users' passwords again, once no controller is `missing`.
+    """Revokes all delegation tokens, by storing the built-in users' passwords again.
 
-    Until the last node has restarted, the old key could still create tokens.
+    It does nothing while any controller is `missing`, because the old key could still create tokens until the last node
+    has restarted.
     """
     if not missing:
         with setup.connect() as client:

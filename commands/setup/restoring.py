@@ -40,9 +40,9 @@ def choose_source(
     secret: GivenSecret | None,
     options: argparse.Namespace,
 ) -> ClusterKey:
-    """Returns the `newest` cluster key, with the URL, credentials and secret of the backup to restore.
+    """Returns the `newest` cluster key, changed to have the URL, credentials and secret of the backup to restore.
 
-    An earlier backup needs the secret that was in use at its time, or none.
+    If that is an earlier backup, it may have an older secret, or be unencrypted.
     """
     if not (newest.backup_url or options.backup):
         raise SetupError("the key names no backup. If the cluster got one later, add --backup URL")

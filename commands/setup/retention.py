@@ -1,4 +1,7 @@
-"""Sets a generated cluster's default retention (`init --retention`), and suspends it for data with unknown settings."""
+"""Sets a cluster's default retention (`init --retention`).
+
+For restored or adopted data whose former settings are unknown, retention is suspended instead.
+"""
 
 from __future__ import annotations
 
@@ -46,7 +49,8 @@ def _store_retention(setup: NodeSetup, value: str) -> None:
 def describe_hold(setup: NodeSetup) -> list[str]:
     """Returns summary lines that warn if retention is suspended because the data's former settings are unknown.
 
-    The running node is asked, because a retention that is stored in the cluster ends the suspension.
+    This asks the running node instead of reading its file, because a cluster-wide retention setting ends the
+    suspension.
     """
     with setup.connect() as client:
         if not is_held(read_broker_settings(client, setup.node.id)):

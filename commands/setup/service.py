@@ -70,7 +70,8 @@ def _read_pending_choice(installation: Installation) -> HistoryChoice | None:
 def _list_awaited(choice: HistoryChoice | None) -> list[str]:
     """Returns the address of the controller that this node must wait for after `keep-history`, if any.
 
-    A majority is not enough then, and the cluster key lacks the chosen node if it joined later.
+    After `keep-history`, the node needs the controller whose history was kept, not just any majority. That controller
+    may be missing from the cluster key, so its address is taken from `choice`.
     """
     if choice is None or CONTROLLER not in choice.awaited_addresses:
         return []

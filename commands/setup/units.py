@@ -89,7 +89,7 @@ def build_unit(name: str, data: Path) -> str:
 
 
 def update_unit_exceptions(installation: Installation, config: NodeConfig) -> None:
-    """Adapts a generated unit to the folders and ports in the node's file, which the user may have edited."""
+    """Writes drop-ins that adapt a generated systemd unit to the folders and ports in the node's server.properties."""
     unit = UNIT_FOLDER / NODE_UNIT
     text = unit.read_text(errors="replace") if unit.exists() else ""
     if not has_header(text):
@@ -115,8 +115,9 @@ def build_mount_dependencies(installation: Installation, config: NodeConfig) -> 
     """Returns unit lines that start the node after its additional disks are mounted, and stop it before they are
     unmounted.
 
-    With RequiresMountsFor=, as for the first disk, systemd would stop the whole node when one of them disappears.
-    WantsMountsFor= needs systemd 256, so these lines name each mount unit that could hold a directory.
+    RequiresMountsFor= is not used, because systemd would then stop the whole node when one disk disappears.
+    WantsMountsFor= would fit, but needs systemd 256. So the lines use Wants= and After= with every mount unit that
+    could contain a log directory.
     """
     folders = {(installation.folder / each).resolve() for each in config.log_dirs if each != config.metadata_log_dir}
     paths = sorted({path for each in folders for path in (each, *each.parents) if path.name})

@@ -23,9 +23,9 @@ from protocol.internal_topics import REGISTRY_GROUP_ID, SCHEMAS_TOPIC
 from protocol.sasl.scram import SCRAM_SHA_512
 
 _SERIALS: Final = range(1, 800)
-"""The cluster key serials that a built-in user's SCRAM iteration count can encode.
+"""The valid range for a cluster key's serial, which is encoded in the SCRAM iteration count of the built-in users.
 
-Counts that give another serial, such as 5000 or 8192, were set by hand.
+An iteration count that decodes to a serial outside this range, such as 5000 or 8192, was set by hand.
 """
 BUILT_IN_USERS: Final = (ADMIN_USER, REGISTRY_USER)
 SCHEMAS: Final = Pattern(ResourceType.TOPIC, SCHEMAS_TOPIC, PatternType.LITERAL)

@@ -1,8 +1,8 @@
 """Turns the types found in loaded values into typed SQL columns, and warns wherever a column differs from the values.
 
-A few values may be outliers with another type than the rest of their field: at most a third of all values, and no more
-than five or a tenth, whichever is larger. `json_transform` would convert them, such as `true` to 1. So such a field is
-extracted as JSON first, and converted by an expression that makes the outliers NULL.
+A few values of a field may have another type than the rest. They count as outliers if there are at most five, or at
+most a tenth of all values, but never if they exceed a third. `json_transform` would silently convert them, for example
+`true` to 1. So such a field is extracted as JSON first, and converted by an expression that makes the outliers NULL.
 
 Names that differ in letter case get the more frequent spelling. A recursive value, a `Struct`, an untyped map or an
 object of over 500 fields is a struct only if the query names its fields, and otherwise JSON.
@@ -69,7 +69,10 @@ class ColumnPlanner:
         self.warnings: list[str] = []
 
     def plan(self, root: Shape, taken: Collection[str]) -> str | None:
-        """Returns the SQL for a struct of the columns that the query may use; None if there is none."""
+        """Returns the SQL for a struct that holds the table's columns, or None if there are none.
+
+        `taken` has names that other columns already use.
+        """
         if root.is_cut and self._usage.has_all:
             self.warnings.append(f"only the first {FIELDS_MAX} fields, and those that the query names, have a column")
         fields = {name: each for name, each in (root.fields or {}).items() if not each.is_opaque or self._is_used(name)}

@@ -87,4 +87,7 @@ MESSAGES: Final[dict[str, tuple[FieldType, Convert]]] = {
     ),
     "confluent.type.Decimal": (FieldType(Kind.DECIMAL), _confluent_decimal),
 }
-"""The Protobuf messages that become a single SQL value unless the query names their fields, with type and converter."""
+"""The well-known Protobuf messages, such as google.type.Date, that become one SQL value, with type and converter.
+
+A message stays a struct if the query names one of its fields.
+"""

@@ -67,7 +67,10 @@ def _describe(type_: FieldType) -> str:
 
 
 def _is_used(usage: FieldUsage, *names: str) -> bool:
-    """Tells whether the query may use one of these fields of a record, or without names the field itself."""
+    """Whether the query may use any of the nested fields `names` of a field.
+
+    Without `names`, whether it may use the field.
+    """
     if not names and not usage.path:
         return usage.query.has_all or bool(usage.query.names)
     paths = [(*usage.path, name) for name in names] or [usage.path]

@@ -1,7 +1,7 @@
 """Lets a query search JSON whose writer has escaped characters.
 
-`_value` stays the stored text, since queries export it. The function `unescape` resolves the escapes, and a warning
-points to it if they may hide a match.
+The column `_value` keeps the stored text, because queries may export it. The SQL function `unescape` resolves the
+escapes. If escapes could make a search miss a match, a warning suggests that function.
 """
 
 from __future__ import annotations

@@ -97,7 +97,10 @@ def _read_values(lines: Iterable[bytes]) -> Iterator[bytes | None]:
 
 
 def describe_guesses(query: Query, loaded: set[str]) -> Iterator[str]:
-    """Yields a warning for each file that DuckDB reads by itself, unless the query gives the types."""
+    """Yields a warning for each file whose column types DuckDB guesses, because our parsers did not load it.
+
+    There is no warning if the query specifies the types.
+    """
     for name in sorted({each["table_name"] for each in query.tables} - loaded):
         if _TEXT_FILE.fullmatch(name):
             yield f"{name}: {_GUESS}"

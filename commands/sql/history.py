@@ -1,7 +1,7 @@
 """Links the type of a field to its types in the later versions of its schema. Pure.
 
-Each version is matched only with a summary of the later ones, which all older versions share. So the work grows with
-the total size of the schemas. Nested fields are matched on first use, because types may recurse.
+Versions are not compared in pairs. Each is matched against one combined summary of all later versions, so the work
+grows only with the total size of the schemas. Nested fields are matched on first use, because types may recurse.
 """
 
 from __future__ import annotations
@@ -25,10 +25,10 @@ def branches_of(type_: FieldType) -> Mapping[str, FieldType]:
 
 
 class _summary(Generic[T]):
-    """A cached property of `History` that is computed from its own value in the next newer version (None for the
-    newest).
+    """A decorator for a cached `History` property whose value builds on the same property of the next newer version.
 
-    It uses a loop, because a subject can have more versions than Python's recursion limit allows.
+    The decorated method receives the newer version's value, or None in the newest version. The values are computed in a
+    loop, because a subject can have more versions than Python's recursion limit allows.
     """
 
     def __init__(self, compute: Callable[[History, T | None], T]) -> None:
@@ -48,7 +48,7 @@ class _summary(Generic[T]):
 
 class Default(NamedTuple):
     source: History
-    """The field in the schema version that declares the default."""
+    """The field's history, starting at the schema version that declares this default."""
     value: Any
 
 
@@ -75,8 +75,9 @@ class History:
 
     @_summary
     def fields(self, later: RecordFields | None) -> RecordFields:
-        """The record fields of this version and later ones. If this version is no record, they begin at the next that
-        is.
+        """The record's fields in this version and all later ones.
+
+        Versions in which the type is not a record are skipped.
         """
         later = later or RecordFields()
         return later.add_older(self.type) if self.type.kind is Kind.RECORD else later
@@ -104,9 +105,7 @@ class History:
 
     @_summary
     def default(self, later: Default | None) -> Default | None:
-        """The field's newest valid default from this version on. The newest version itself may have removed the
-        default.
-        """
+        """The field's most recent valid default, looking at this schema version and all later ones."""
         if later is None and self.type.load_default:
             with suppress(InvalidValueError):
                 return Default(self, self.type.load_default())
@@ -125,11 +124,12 @@ class RecordFields:
 
     def __init__(self) -> None:
         self.histories: dict[int, History] = {}
-        """The history of each field by id, starting at its oldest version here. The newest version's fields come
-        first.
+        """The history of each field, by field id. The fields of the newest version come first.
+
+        Each history starts at the oldest covered version that has the field.
         """
         self.own: dict[int, History] = {}
-        """The fields of the oldest of the versions covered, by id."""
+        """The histories of only those fields that the oldest covered version has, by field id."""
         self.newest: dict[int, History] | None = None
         self._by_number: dict[int | None, int] = {}
         self._by_name: dict[str, int] = {}
@@ -154,10 +154,12 @@ class RecordFields:
         return result
 
     def _match(self, members: Mapping[str, FieldType]) -> dict[str, int]:
-        """Returns the ids of the fields that a later version has too.
+        """Matches an older version's `members` with later versions' fields, and returns the field ids by name.
 
-        Protobuf's numbers decide first. As in Avro's specification, an alias renames a field even if another field has
-        taken its name. But it does not displace a field that the older version has under the new name already."""
+        The rules apply in this order: the same Protobuf field number, the same name if no alias claims it, an Avro
+        alias, and the same name. So, as in Avro's specification, an alias wins over a new field that reuses the old
+        name.
+        """
 
         def find_unchanged(name: str) -> int | None:
             id_ = self._by_name.get(name)
@@ -196,12 +198,13 @@ class UnionBranches:
     def __init__(self) -> None:
         self.own: dict[str, History] = {}
         self._version = 0
-        """The position of this schema version, counting down from the newest."""
+        """The position of this schema version. Each older version has a lower number."""
         self._readers: dict[tuple[str, ...], _Reader] = {}
 
     def add_older(self, union: FieldType) -> UnionBranches:
-        """Returns a new UnionBranches for `union`, the next older version, with each branch linked to the one that
-        reads it.
+        """Returns a new UnionBranches that also covers `union`, the next older version.
+
+        Each branch of `union` is linked to the later branch that reads its values.
         """
         branches, result = branches_of(union), UnionBranches()
         result.own = {label: History(each, self._find_reader(each, branches)) for label, each in branches.items()}
@@ -218,7 +221,7 @@ class UnionBranches:
         return result
 
     def _find_reader(self, branch: FieldType, siblings: Mapping[str, FieldType]) -> History | None:
-        """Returns the branch that reads this one, in the next version that has such a branch."""
+        """Returns the branch that reads values written as `branch`, in the next version that has one, or None."""
         label = branch.label
         keys: list[tuple[str, ...]] = [("kind", branch.kind)]  # The branches of a JSON Schema have no names.
         if label:

@@ -1,7 +1,7 @@
 """Lets a query compare keys that are JSON strings.
 
-`_key` keeps its quotes, since queries export it. The function `unquote` removes them, and a warning points to it if a
-comparison has them on one side only.
+The column `_key` keeps its JSON quotes, because queries may export it. The SQL function `unquote` removes them. If only
+one side of a comparison has quotes, a warning suggests that function.
 """
 
 from __future__ import annotations
@@ -78,9 +78,9 @@ class _Comparisons:
 
 
 def _find_compared(node: Node) -> Iterator[list[Node]]:
-    """Yields lists of an expression followed by the expressions that a syntax tree node compares it with.
+    """Yields each comparison in a syntax tree node as a list: one expression, then the expressions it is compared with.
 
-    Substring searches are left out, because they work on a key with quotes too.
+    Substring searches are left out, because they match whether or not a key has quotes.
     """
     if node.get("setop_type") in ("EXCEPT", "INTERSECT") or node.get("setop_all") is False:
         yield from map(list, zip(*(each["select_list"] for each in selects_of(node)), strict=False))

@@ -175,7 +175,10 @@ def _is_lambda_of(node: Node, variable: str) -> bool:
 
 
 def _apply(node: Node, first: set[Access], others: list[Node]) -> set[Access]:
-    """Returns the lineage of a function or an operator, given that of its first argument."""
+    """Returns the columns and fields whose values a function or operator passes on.
+
+    `first` has the columns and fields that its first argument passes on, and `others` are its other arguments.
+    """
     text = literal_of(others[0]) if others else ""
     step = text if text and others[0]["literal"]["kind"] == "STRING" else ELEMENT
     if node.get("syntax_type") == "SINGLE_ARROW" or calls(node, _READING_JSON):

@@ -24,7 +24,7 @@ _INTERVAL: Final = FieldType(Kind.DURATION, scale=3)
 class Branch(NamedTuple):
     resolution: Resolution
     named: dict[str, Resolution]
-    """The fields of the union's struct that hold the branch's whole value."""
+    """The struct fields under which the query selects this branch by name, as in `u.Sold`, each with its conversion."""
 
 
 class _Field(NamedTuple):
@@ -69,8 +69,9 @@ class Resolution:
 
     @cached_property
     def branches(self) -> dict[str, Branch]:
-        """The union's branches, by the writer's labels, followed by those only in the newest version if they add
-        columns.
+        """The conversion for each branch of the union, by its label in the writer's schema.
+
+        If the union becomes a struct or the table's columns, branches that only the newest version has are appended.
         """
         found = {label: self._branch(each) for label, each in self._history.branches.own.items()}
         if self.layout and (self.layout.is_struct or not self.path):
@@ -97,7 +98,10 @@ class Resolution:
         return self._resolve(history, self.usage.member(name))
 
     def _warn_on_use(self, warnings: list[str]) -> None:
-        """Makes `convert` report these warnings. So a query that reads no such value gets none."""
+        """Wraps `convert` so that it records `warnings` when it is called.
+
+        A query that reads no such value gets no warning.
+        """
         if not warnings:
             return
         convert = self.convert

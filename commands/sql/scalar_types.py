@@ -16,9 +16,10 @@ _NULL_MARKER: Final = f"x in ({', '.join(quote(each, chr(39)) for each in NULL_M
 LAYOUT: Final = f"""case when {NUMERIC_TEXT} and not regexp_matches(x, '[.][0-9]+[.][0-9]{{4}}$')
     then regexp_replace(x, '[0-9]', '0', 'g') when {_NULL_MARKER} then null
     when regexp_matches(x, '^[0-9][0-9]?[-/.][0-9][0-9]?[-/.][0-9]{{4}}') then '{REGIONAL_DATE}' else '' end"""
-"""The SQL expression that classifies the string `x` by its layout.
+"""The SQL expression that classifies the string `x` by its format.
 
-It gives a number with each digit as 0, REGIONAL_DATE, NULL for a null marker such as NA, or "" for any other string.
+The result is the text with all digits replaced by 0 for a number, REGIONAL_DATE for a date such as 31.01.2026, NULL for
+a null marker such as NA, and "" for anything else.
 """
 _EXPONENT: Final = "coalesce(try_cast(regexp_extract(x, '[eE]([-+]?[0-9]+)$', 1) as int), 0)"
 _SCALE: Final = rf"(len(regexp_extract(x, '\.([0-9]*[1-9])', 1)) - {_EXPONENT})"

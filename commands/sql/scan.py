@@ -17,7 +17,7 @@ from protocol.errors import DecodeError
 from protocol.ids import TopicPartition
 
 SAMPLE: Final = 20
-"""The number of offsets read from a partition even if none can match the query, so that the columns are known."""
+"""The minimum number of offsets read from each partition, so that the columns are known even if no record matches."""
 STALL_S: Final = 30.0
 
 

@@ -1,7 +1,7 @@
 """Collects which types occur in each field, from schemas and from JSON values. Pure.
 
-A shape only grows, and counts nothing. So most records need just one call of a compiled check. Where several types
-occur in a field, `columns.py` counts them and chooses.
+A `Shape` records which types have been seen, but not how often. So for most records, one fast compiled check confirms
+that they add nothing new. Where several types occur in a field, `columns.py` counts them and chooses.
 """
 
 from __future__ import annotations
@@ -144,8 +144,9 @@ def add_value(shape: Shape, value: object, usage: Usage, depth: int = 0) -> None
 def add_schema(
     shape: Shape, field_: Resolution, usage: Usage, depth: int = 0, subscripts: _Subscripts = _Subscripts.UNDECIDED
 ) -> bool:
-    """Adds a schema's types to the shape. Returns whether the schema leaves types open, so that values must be added
-    too.
+    """Adds a schema's types to the shape.
+
+    Returns True if the schema does not fix all types, in which case the caller must also inspect the values.
     """
     type_, kind = field_.type, field_.type.kind
     shape.has_unused_default |= field_.is_json and field_.reader.load_default is not None
@@ -268,7 +269,7 @@ def merge_into(shape: Shape, other: Shape) -> None:
 
 
 def compile_check(root: Shape) -> Callable[[bytes], object]:
-    """Returns a function that raises ValueError unless the JSON is an object that adds nothing to the shape."""
+    """Returns a fast check that raises ValueError unless a JSON object has only fields and types known to `root`."""
     return msgspec.json.Decoder(_struct_type(root.fields or {})).decode
 
 

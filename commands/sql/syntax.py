@@ -21,7 +21,7 @@ Node: TypeAlias = dict[str, Any]
 _NO_LIMIT: Final = 2**62
 _DASHED_TABLE: Final = re.compile(r"\b(?:from|join|describe|summarize)\s+(?:latest\.)?([\w.]+-[\w.-]+)", re.IGNORECASE)
 _SIDES: Final = {"COMPARE_EQUAL": (True, True), "COMPARE_GREATERTHAN": (True, False), "COMPARE_LESSTHAN": (False, True)}
-"""For each comparison operator, whether `column OPERATOR constant` gives a lower bound, and whether an upper bound."""
+"""For each comparison operator, which bounds `column OPERATOR constant` sets, as (sets lower, sets upper)."""
 
 
 @dataclass
@@ -106,9 +106,9 @@ class Query:
 
     @cached_property
     def has_plain_limit(self) -> bool:
-        """Whether the query has a LIMIT that any rows of its only table can fill, so that reading may stop early.
+        """Whether the query has a LIMIT on a single table, so that loading may stop once there are enough rows.
 
-        This excludes ordering, grouping, DISTINCT, windows, samples and `latest`.
+        False if the query has ordering, grouping, DISTINCT, windows or sampling, or reads a `latest` view.
         """
         select = self._root
         return (

@@ -32,8 +32,10 @@ class Table:
     def __init__(
         self, context: Context, name: str, origin: Origin, meta: list[str], hidden: Sequence[str] = ()
     ) -> None:
-        """Creates an empty table. `meta` has the columns of META that its view shows, and `hidden` those that are only
-        stored.
+        """Creates an empty table.
+
+        `meta` names the metadata columns, such as `_offset`, that its view shows. `hidden` names columns that are
+        stored but not shown.
         """
         self._context, self._origin, self._meta = context, origin, meta
         self.name = name
@@ -70,7 +72,10 @@ class Table:
         return True
 
     def publish(self) -> tuple[str, str]:
-        """Makes the values that were added so far visible to the query. Returns the view's SELECT, and its source."""
+        """Makes the values that were added so far visible to the query.
+
+        Returns the view's SELECT statement, and the SQL for the stored rows that it selects from.
+        """
         db, source = self._context.workspace.db, self.store.flush()
         counter = FieldCounter(db, source)
         planner = ColumnPlanner(self.name, self._origin, counter, self._context.usage, self._context.types)

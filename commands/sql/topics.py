@@ -106,8 +106,10 @@ class TopicTable(Table):
             )
 
     def _count_missed_tombstones(self) -> int:
-        """Counts the keys whose last record is a tombstone, but which keep a record with other key bytes or another
-        partition.
+        """Counts the deleted keys for which compaction will keep an earlier record.
+
+        This happens if a key's tombstone is in another partition than the earlier record, or encodes the key
+        differently.
         """
         query = f"""select count(*) from (
             select 1 from (

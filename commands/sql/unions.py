@@ -35,13 +35,17 @@ class UnionLayout:
         """
 
     def keeps_label(self, value: object) -> bool:
-        """Whether an ambiguous JSON value stays nested under its branch's name. It does not if the query names one of
-        its fields.
+        """Whether a JSON value stays wrapped in its union branch's name.
+
+        False if the query names one of the value's fields.
         """
         return not isinstance(value, dict) or self._steps.isdisjoint(value)
 
     def find_names(self, branches: History) -> list[str]:
-        """Returns the query's names for these branches. Letter case matters only if a field has such a name too."""
+        """Returns the names, as the query spells them, by which the query selects any of these branches.
+
+        Letter case is ignored, unless a record field has the same name as a branch.
+        """
         names = {}
         for step in sorted(self._steps):
             labels, fields = branches.union_names.labels.get(step.lower(), ()), self._fields.get(step.lower(), ())

@@ -1,6 +1,7 @@
 """Finds in DuckDB's syntax tree how a query uses the names of columns and fields. Pure.
 
-The findings are by name, in lower case, whichever table or struct the name belongs to. So they may include too much.
+Names are recorded in lower case, without the table or struct that they belong to. So a field may count as used only
+because another field has the same name.
 """
 
 from __future__ import annotations
@@ -147,8 +148,9 @@ def _find_sorted(node: Node) -> Iterator[Node]:
 
 
 def _find_sources(expression: Node, aliases: dict[str, list[Node]]) -> Iterator[str]:
-    """Yields the column names whose values an expression may pass on unchanged. Aliases that it follows leave
-    `aliases`.
+    """Yields the column names whose values an expression may pass on unchanged.
+
+    Each alias is removed from `aliases` when it is followed, which prevents endless recursion.
     """
     kind = expression["class"]
     if kind == "STAR":

@@ -36,9 +36,10 @@ class SchemaVersions:
         """The cached type histories, by subject and Protobuf message, and then by version number."""
 
     def find_history(self, schema_id: SchemaId, message: str | None) -> History:
-        """Returns the value's type, linked to each later version that is compatible with the one before.
+        """Returns the history of a schema's type through its later versions. Raises ClientError.
 
-        Raises ClientError."""
+        A later version is skipped if it is incompatible with the previous version in the history.
+        """
         writer = self._registry.schema(schema_id, self._subject)
         subject, number = self._find_place(schema_id, writer)
         name = message or writer.name if writer.schema_type == PROTOBUF else None
@@ -89,8 +90,9 @@ class SchemaVersions:
 
 
 def _is_compatible(new: Schema, old: Schema) -> bool:
-    """Whether either of two schemas can read the other's data. Any two JSON Schemas count, as JSON is readable without
-    one.
+    """Whether either of two schemas can read the other's data.
+
+    Two JSON Schemas always count as compatible, because JSON can be read without a schema.
     """
     if new.schema_type != old.schema_type:
         return False

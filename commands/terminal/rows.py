@@ -90,7 +90,10 @@ def show(rows: Iterable[Row], columns: Sequence[Column], form: OutputFormat) -> 
 
 
 def note(text: str, form: OutputFormat) -> None:
-    """Prints a sentence that explains the rows, or their absence. It goes to standard error if a program reads them."""
+    """Prints a sentence that explains the rows, or their absence.
+
+    It goes to standard output after a table, and to standard error in the other output modes.
+    """
     sys.stdout.flush()
     print(escape(text), file=sys.stdout if form is OutputMode.TABLE else sys.stderr)
 
@@ -107,8 +110,8 @@ def show_details(
 ) -> None:
     """Prints objects that contain lists of rows, such as a topic with its partitions.
 
-    JSON has one line per object, including its lists. A terminal shows the facts one below the other, followed by a
-    table for each non-empty list. `lists` has the columns of each list by its key.
+    JSON has one line per object, including its lists. A terminal shows the `facts` columns as one name and value per
+    line, followed by a table for each non-empty list. `lists` has the columns of each list by its key.
     """
     if form is not OutputMode.TABLE:
         _print_lines(things, form)

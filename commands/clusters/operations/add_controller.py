@@ -51,9 +51,10 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _local_controller(options: argparse.Namespace) -> Controller | None:
-    """Returns the controller that the server.properties in --command-config describes, if it is on this host.
+    """Returns the controller described by the server.properties in --command-config, if it is the one to add.
 
-    The file of another node is used only for authentication.
+    Returns None if the file belongs to another node, or does not describe a formatted controller. The file is then used
+    only for authentication.
     """
     node = None if options.command_config is None else node_file(options.command_config)
     if node is None:
@@ -66,7 +67,10 @@ def _local_controller(options: argparse.Namespace) -> Controller | None:
 
 
 def found(votes: VoterStatus, wanted: int | None) -> Controller:
-    """Returns the controller that has returned with a new directory. Raises ClientError unless there is exactly one."""
+    """Returns the controller that came back with a new directory id after losing its disk.
+
+    `wanted` limits the search to one node id. Raises ClientError unless exactly one controller matches.
+    """
     back = [each for each in votes.back if wanted in (None, each.id)]
     if len(back) == 1:
         return votes.controller(back[0])

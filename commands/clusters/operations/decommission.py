@@ -1,7 +1,7 @@
 """`barnabas cluster decommission`: empties brokers or one log directory, and removes the votes of controllers.
 
-The directories are cordoned first (KIP-1066), so that new topics and other tools stay away from them. The command says
-that a node can stop only after the check of `can-stop` has found neither a replica nor a vote on it.
+The directories are cordoned first (KIP-1066), so that no new replicas are placed on them. At the end, the command runs
+the check of `can-stop`. It reports that a node can stop only if the node has no replicas and is not a voter.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """`barnabas cluster health`: one line, and an exit code for scripts.
 
 If the user may not describe the quorum, the disks or some topics, `cluster health` checks the rest. `hidden_topics` in
-its JSON counts those topics, and is null if the user may not describe the cluster. `under_min_isr` is null if it would
-take the settings of a topic that the user may not read.
+its JSON counts those topics, and is null if the user may not describe the cluster. `under_min_isr` is null if the user
+may not read the topic settings that are needed to compute it.
 """
 
 from __future__ import annotations

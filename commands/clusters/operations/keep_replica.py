@@ -1,7 +1,7 @@
 """`barnabas cluster keep-replica`: resolves replicas whose records differ, by keeping one and copying it to the others.
 
-`admin/replica_sides.py` plans each partition from the brokers' reports, so a repeated command continues.
-`replica_copies.py` carries the plans out.
+`admin/replica_sides.py` plans each partition from the brokers' current reports, so running the command again resumes an
+interrupted repair. `replica_copies.py` carries the plans out.
 """
 
 from __future__ import annotations
@@ -204,11 +204,13 @@ def _describe_holders(works: Sequence[PartitionWork]) -> list[str]:
 
 
 def _wait_until_equal(client: Client, resolved: Mapping[TopicPartition, int], attempts: Attempts) -> None:
-    """Waits until the brokers find the repaired replicas equal, and records a failure for each partition that is not.
+    """Waits until the brokers report that the repaired replicas are equal, or their comparison stops advancing.
 
-    The wait ends when the comparison stops making progress. `resolved` maps each partition to the offset of its
-    repaired difference, whose reports may be outdated. A report of a later offset can be outdated too, so it counts as
-    a new difference only once its broker has had time to check it again.
+    Each partition that is not equal by then is recorded as a failure in `attempts`.
+
+    `resolved` maps each partition to the offset of the difference that was repaired. Brokers may keep reporting it for
+    a while. A difference at a later offset may be outdated too, so it counts only after the broker has had time to
+    recheck it.
     """
     rows: list[ReplicaDifference] = []
     changed_s, line_due_s = 0.0, time.monotonic() + LINE_INTERVAL_S

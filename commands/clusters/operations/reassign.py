@@ -104,8 +104,8 @@ def _begin(client: Client, options: argparse.Namespace) -> int:
 def _warn_of_held_up_writes(client: Client, moves: Moves) -> None:
     """Warns about topics that will reject acks=all writes until their new replicas have caught up.
 
-    New replicas count toward min.insync.replicas at once, before they are copied. So a topic whose replication factor
-    grows may have too small an ISR until then.
+    The effective min.insync.replicas is capped by the number of replicas, and new replicas raise that cap at once. So
+    while they are being copied, a topic whose replication factor grows may have too few replicas in sync.
     """
     needed: dict[str, int] = {}
     with suppress(RefusedError):  # A reassignment does not require the DescribeConfigs permission.

@@ -73,8 +73,9 @@ def _plan(client: Client, found: Observation, options: argparse.Namespace) -> Mo
 
 
 def _unrelieved(after: Layout) -> list[tuple[int, str]]:
-    """Returns the (broker, path) of each full log directory that still has replicas and exceeds the disk limit after
-    the plan.
+    """Returns (broker, path) for each full log directory that is still above the disk limit after the plan.
+
+    Directories that are empty or cordoned are left out.
     """
     return [
         (broker, path)

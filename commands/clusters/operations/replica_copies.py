@@ -1,9 +1,9 @@
 """Carries out the plan of `barnabas cluster keep-replica` for one partition.
 
-1. The source becomes the leader, and all brokers learn that choice, for the backup.
-2. The source saves its records that tiered storage lacks, because local retention resumes when the difference ends.
-3. The other replicas copy the log beside their old ones (`broker/repair/recopy.py`).
-4. Those without room for that are removed from the partition, and added again.
+1. The chosen replica becomes the leader. All brokers are told of the choice, because it affects the backup.
+2. The leader saves any records that tiered storage lacks, because local retention resumes after the repair.
+3. The other replicas copy the leader's log, and keep their old logs beside it (`broker/repair/recopy.py`).
+4. Replicas without room for both logs are removed from the partition, and added again.
 """
 
 from __future__ import annotations
@@ -94,7 +94,7 @@ def build_call(topic_id: Uuid, partition: Partition, offset: int) -> RecopyLog:
 def keep_side(client: Client, work: PartitionWork) -> Iterator[Row]:
     """Makes the differing replicas of a partition copy the chosen one, and yields a result row for each broker.
 
-    After a failure, the chosen replica stays the preferred leader, so that consumers read the chosen records.
+    After a failure, the chosen replica stays the preferred leader, so that consumers keep reading from it.
     """
     is_reordered = work.plan.order != work.before.replicas
     if is_reordered:
@@ -117,7 +117,8 @@ def _discard_logs(client: Client, work: PartitionWork) -> None:
     """Makes the brokers in `work.discarded` delete their logs, by removing them from the partition and adding them
     again.
 
-    All are removed at once: one that stayed would hold up tiering, so a new copy might not fit.
+    All of them are removed together. While any differing replica remains, tiering is paused, and the local log might
+    stay too large to copy.
     """
     name, replicas = work.name, work.before.replicas
     remaining = [each for each in work.plan.order if each not in work.discarded]
@@ -202,10 +203,10 @@ def _elect_source(client: Client, work: PartitionWork) -> Partition:
 
 
 def _announce_choice(client: Client, work: PartitionWork) -> RecopyLog:
-    """Elects the chosen replica as leader, tells all brokers of the choice, and returns the request for that leader
-    epoch.
+    """Elects the chosen replica as leader, and tells all brokers which replica was chosen.
 
-    Brokers without a replica are told too, so that none reports the backup as ok before it has the kept records.
+    Returns the RecopyLog request for the new leader epoch. Brokers without a replica are told too, so that no broker
+    reports the backup as ok before the backup contains the chosen records.
     """
     call = build_call(work.topic_id, _elect_source(client, work), work.plan.offset)
     for broker in work.stores_choices:
@@ -214,10 +215,10 @@ def _announce_choice(client: Client, work: PartitionWork) -> RecopyLog:
 
 
 def _copy(client: Client, work: PartitionWork, broker: int) -> RecopyReply:
-    """Has a broker copy the chosen log, and waits for the result. Retries, since an election or a restart aborts a
-    copy.
+    """Makes `broker` copy the chosen replica's log, and waits for the result.
 
-    The source broker instead saves the records that tiered storage lacks.
+    If `broker` holds the chosen replica itself, it saves the records that tiered storage lacks instead. An election or
+    a restart aborts a copy, so a failed attempt is retried.
     """
     for attempt in range(COPY_ATTEMPTS):
         time.sleep(RETRY_S * attempt)

@@ -67,7 +67,8 @@ def _explain(
 ) -> list[str]:
     """Returns messages that explain why feature levels were not raised.
 
-    Only running brokers are covered. The controller's own error names a controller or a fenced broker that is too old.
+    The messages cover only running brokers. If a controller or a fenced broker is too old, the error from the active
+    controller says so.
     """
     features = _common_features(by_broker)
     lines = [f"{name} was at level {level} already." for name, level in wanted.items() if level == features[name].level]

@@ -76,6 +76,6 @@ class VoteRemoval:
         self.note_voters(watch_for_rejoining(self._client, self._watched))
 
     def note_voters(self, voters: Collection[int]) -> None:
-        """Records that these decommissioned nodes are voters again, so that their votes no longer count as removed."""
+        """Records that these decommissioned nodes have rejoined the quorum, and so no longer count as removed."""
         self.rejoining |= set(voters) - self.kept
         self.removed -= self.rejoining

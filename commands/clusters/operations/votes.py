@@ -56,9 +56,9 @@ def client_of_quorum(options: argparse.Namespace) -> Client:
 
 
 def watch_for_rejoining(client: Client, nodes: Set[int]) -> set[int]:
-    """Watches the quorum for a few seconds, and returns those of the removed `nodes` that become voters again.
+    """Watches the quorum for a few seconds, and returns which of the removed `nodes` have become voters again.
 
-    Their auto-join setting cannot be read instead, because a broker does not report a dedicated controller's settings.
+    Reading their auto-join setting would not work, because brokers do not report a dedicated controller's settings.
     """
     rejoined: set[int] = set()
     deadline_s = time.monotonic() + REJOIN_S

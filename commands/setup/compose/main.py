@@ -41,8 +41,9 @@ _CLIENTS: Final = "clients"
 class _ClientFolder(NamedTuple):
     path: Path
     client_path: Path
-    """The folder's path as the application sees it, if copied or mounted as the manual says. Some libraries need a CA
-    path.
+    """The folder's path as the application sees it, after it is copied or mounted as the manual describes.
+
+    It is written into the settings of libraries that need the CA as a file path.
     """
     access: ClusterAccess
     file_mode: int = PRIVATE
@@ -116,9 +117,7 @@ def _read_password(file: Path) -> str:
 
 
 def _write_client(folder: _ClientFolder, user: str, password: str) -> None:
-    """Writes a user's settings: a subfolder as `barnabas client` writes it, and beside it the files in the layout of
-    0.4.0.
-    """
+    """Writes a user's client settings twice: in a subfolder as `barnabas client` does, and in the layout of 0.4.0."""
     ca_file = folder.client_path / user / CA_FILE
     first = build_client_files(folder.access, user, password, ca_file, version=1)
     inherited_login = {"basic.auth.credentials.source": "SASL_INHERIT", "basic.auth.user.info": None}

@@ -1,7 +1,8 @@
 """Decides which backup is the current one, if the keys and files of a host name several.
 
-A backup is a URL with its secret, and the two are never taken from different keys. The running nodes decide first, then
-the markers in the stores, and only then the revisions, which depend on the hosts' clocks.
+A backup's URL and secret are always taken from the same cluster key. The backup that the running nodes use wins.
+Failing that, the "backup has moved" markers in the stores decide. The keys' revisions count last, because they depend
+on the hosts' clocks.
 """
 
 from __future__ import annotations
@@ -46,10 +47,10 @@ def read_reported(settings: Mapping[str, str]) -> ReportedBackup:
 
 
 def select_running(keys: Sequence[ClusterKey], running: Sequence[ReportedBackup]) -> list[ClusterKey]:
-    """Returns the cluster keys whose backup is used by some running node. Nodes can differ while a change is rolled
-    out.
+    """Returns the cluster keys whose backup some running node uses. Nodes can differ while a change is rolled out.
 
-    If none matches, the newest key is returned with the running URL, or SetupError is raised if that is not enough.
+    If no key matches, returns the newest key with its URL replaced by the one that the nodes use. Raises SetupError if
+    that backup may need another secret or other credentials.
     """
     if matching := [key for key in keys if any(each.matches(key) for each in running)]:
         return matching

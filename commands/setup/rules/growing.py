@@ -65,7 +65,7 @@ def check_nodes(cluster: Membership, local_id: int | None) -> None:
 
 
 def find_low_defaults(member: Member) -> dict[str, str]:
-    """Returns the values that the node needs, so that new topics get three replicas."""
+    """Returns the replication settings that a node must raise so that new topics get three replicas."""
     wanted = build_replication_settings(REPLICAS)
     return {key: value for key, value in wanted.items() if int(member.settings.get(key) or value) < int(value)}
 

@@ -93,7 +93,7 @@ def check_same_network(node: NodeSpec, cluster: Membership) -> None:
 def check_settings_known(cluster: Membership, *, has_file: bool) -> None:
     """Raises SetupError if neither a running node nor this host's file can supply the cluster's settings.
 
-    With the default retention, the node could delete records that the cluster keeps.
+    Without them, the node would use the default retention, and could delete records that the cluster is meant to keep.
     """
     if not cluster.serving and not has_file:
         raise SetupError("no node is currently serving clients, so the cluster's settings are unknown: run this again")
@@ -108,8 +108,9 @@ def needs_controller(node_id: int, cluster: Membership) -> bool:
 def needs_vote(node: NodeSpec, cluster: Membership, *, is_requested: bool) -> bool:
     """Whether `join` should make the node a voter of the quorum.
 
-    Two voters tolerate no failure, so the second node gets its vote together with the third, from `grow`. A node whose
-    vote another has taken over does not take it back by itself.
+    Two voters tolerate no failure, so `join` adds no second voter: `cluster grow` later adds the second and third
+    together. If the quorum already has three voters, the node gets a vote only if it is one of them or `is_requested`
+    is set.
     """
     voters = cluster.votes.voters
     is_wanted = is_requested or node.id in voters or len(voters) < len(VOTER_IDS)

@@ -1,6 +1,7 @@
 """Decides which cluster key a host uses.
 
-A replaced key may have leaked, so it is used again only if the owner restores a backup that knows no later key.
+A replaced key may have leaked. So it is used again only if the owner restores a backup that was made before the key was
+replaced.
 """
 
 from __future__ import annotations
@@ -29,7 +30,8 @@ def check_same_cluster(installation: Installation, key: ClusterKey, own_id: str 
 def is_replaced_by(key: ClusterKey, other: ClusterKey) -> bool:
     """Whether `other` has a newer CA than `key`.
 
-    Revisions decide if both keys have one, because a restore of an earlier backup can lower or repeat the serial.
+    If both keys have a CA revision (a timestamp), the revisions are compared, and otherwise the serials. Serials are
+    less reliable, because restoring an earlier backup can lower or repeat them.
     """
     if key.revision_of(CA) and other.revision_of(CA) and key.ca_certificate != other.ca_certificate:
         return key.revision_of(CA) < other.revision_of(CA)
@@ -37,7 +39,10 @@ def is_replaced_by(key: ClusterKey, other: ClusterKey) -> bool:
 
 
 def merge_keys(base: ClusterKey, others: Sequence[ClusterKey]) -> ClusterKey:
-    """Returns `base` with the newest value of each receiver, and the newest revision of its CA."""
+    """Returns the key `base`, with the newest value that any of the keys has for each alert receiver.
+
+    If other keys have the same CA, the result also gets their highest CA revision.
+    """
     for other in others:
         newer = {
             name: value
@@ -59,7 +64,7 @@ def check_not_outdated(installation: Installation, file: Path, key: ClusterKey, 
 def check_is_new(file: Path, key: ClusterKey) -> None:
     """Raises SetupError if the key given to `replace-key --key` is a cluster's first key, and so not a replacement.
 
-    A replacement that the host already has passes, so that an interrupted command can be repeated.
+    Any later key is accepted, even if the host already has it, so that an interrupted command can be repeated.
     """
     if key.serial == 1:
         raise SetupError(f"{file} is not a new key: copy it from the machine where `replace-key` ran first")
@@ -94,9 +99,10 @@ def check_all_can_encrypt(settings: Mapping[int, Mapping[str, str]]) -> None:
 
 
 def choose_restored_key(saved: ClusterKey, own: ClusterKey, backup_serial: int, unused: ClusterKey) -> ClusterKey:
-    """Returns the cluster key for a restored cluster: `saved`, with another CA if its own has been replaced since.
+    """Returns the cluster key for a restored cluster, which is normally the user's `saved` key.
 
-    An outdated key may be the only one that was saved. It can restore, but gets the CA of `own` or of `unused`.
+    If `saved` was replaced after it was saved, its CA may have leaked. The result then gets the CA of the host's `own`
+    key if that is recent enough, and otherwise the new CA in `unused`.
     """
     serial = max(backup_serial, own.serial)
     if serial <= saved.serial:

@@ -1,7 +1,7 @@
 """Decides which keys of `--settings` may change the security that `init` and `join` generate.
 
-A former node's file describes the security of that node, which the command is about to replace. Any other file holds
-settings that the owner has chosen for this node.
+If the file is the whole server.properties of a former node, its security settings are the old ones, which the command
+is about to replace. In any other file, they are the owner's deliberate choice for this node.
 """
 
 from __future__ import annotations
@@ -53,8 +53,8 @@ def is_node_file(names: Collection[str]) -> bool:
 def find_overriding_keys(settings: ClusterSettings, given: Mapping[str, str]) -> list[str]:
     """Returns the keys in `given` that would change the node's authorizer, logins or quorum.
 
-    `settings` are the node's settings before `given` applies. A value withheld there (None) can come only from `given`,
-    so supplying it is no change.
+    `settings` are the node's settings before `given` applies. None in `settings` stands for a secret value that the
+    cluster did not reveal. Supplying that value in `given` does not count as a change.
     """
     return [
         name

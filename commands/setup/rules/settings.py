@@ -50,13 +50,16 @@ def build_new_file(generated: Mapping[str, str], carried: ClusterSettings) -> di
 def complete_old_file(present: Mapping[str, str], carried: ClusterSettings) -> dict[str, str | None]:
     """Merges a server.properties from before a restore with the cluster's settings.
 
-    The file keeps its values, unless they would delete or risk more data than the cluster's.
+    The file's values win, except where the cluster's value keeps records longer or more safely.
     """
     return merge_settings({0: present, 1: carried})
 
 
 def select_common(nodes: Mapping[int, ClusterSettings]) -> dict[str, str | None]:
-    """Returns the merged settings that all nodes have, plus those of retention and durability that any node has."""
+    """Merges the settings of several nodes, and returns those that every node has.
+
+    Retention and durability settings are included even if only one node has them.
+    """
     return {
         name: value
         for name, value in merge_settings(nodes).items()
@@ -65,8 +68,9 @@ def select_common(nodes: Mapping[int, ClusterSettings]) -> dict[str, str | None]
 
 
 def find_reserved(given: Collection[str], generated: Collection[str]) -> list[str]:
-    """Returns the `given` keys that only the setup command may set. They occur if `--settings` is another node's whole
-    file.
+    """Returns the keys in `given` that users may not set, because the setup command chooses their values.
+
+    Such keys occur if the file given with `--settings` is another node's whole server.properties.
     """
     scopes = {name: _find_scope(name) for name in given}
     chosen = {CLUSTER_ID_KEY, *NODE_KEYS, *(["cordoned.log.dirs"] if is_node_file(given) else [])}
@@ -80,7 +84,8 @@ def find_reserved(given: Collection[str], generated: Collection[str]) -> list[st
 def apply_given(settings: ClusterSettings, given: Mapping[str, str]) -> dict[str, str]:
     """Returns `settings` with the values of `--settings` applied. An empty secret or path removes that setting.
 
-    Raises SetupError if `given` does not supply a value that the cluster has withheld (None).
+    None in `settings` stands for a secret value that the cluster did not reveal, and SetupError is raised if `given`
+    does not supply it.
     """
     replaced = {each for name in given for each in (name, *alternatives(name))}
     kept = {name: value for name, value in settings.items() if name not in replaced}
