@@ -109,7 +109,7 @@ def entries(wanted: AclSpec, permission: Permission, host: str) -> dict[Pattern,
 
 
 def _is_for_others(word: str, pattern: Pattern, wanted: AclSpec) -> bool:
-    """Whether a role in the spec should be skipped for this resource, because it is meant for another resource.
+    """Whether the role `word` should be skipped for this resource, because the resource is meant for another role.
 
     In `produce,consume topic orders group readers`, the group belongs to `consume` alone.
     """

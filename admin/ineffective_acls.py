@@ -41,7 +41,7 @@ class AclChecker:
             raise ClientError(f"Such an ACL would have no effect: {problem}")
 
     def find_problems(self, acls: Mapping[Pattern, Iterable[Entry]]) -> list[str]:
-        """Returns a message, with the correct form, for the ACLs that can never match."""
+        """Returns a message, with the correct form, for each name, principal or host that can never match."""
         entries = {entry for some in acls.values() for entry in some}
         problems = [
             *map(_problem_with_name, acls),

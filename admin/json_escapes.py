@@ -34,9 +34,10 @@ def readable_json(data: bytes, depth: int = DEPTH_MAX) -> bytes:
 
 
 def unescaped_forms(values: Sequence[bytes]) -> Iterator[bytes]:
-    """Yields the values with one more level of JSON escapes resolved each time, then as `readable_json` shows them.
+    """Yields versions of the values with their JSON escapes resolved, for searching.
 
-    Each form has all values, separated by zero bytes, which no escape can span.
+    Each version resolves one more level of escapes, for JSON nested in strings. The last may be the form that
+    `readable_json` displays. Each version is all values joined by zero bytes, so that no escape spans two values.
     """
     joined = b"\0".join(values)
     form = joined

@@ -1,6 +1,6 @@
 """Messages as JSON, as the converters of Apache Kafka write them: field names in camelCase, bytes in base64.
 
-Fields that the version lacks are left out, tagged fields with their default value too.
+A field is left out if the message's version lacks it, or if it is a tagged field with its default value.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Derives client properties from a node's server.properties, to connect and authenticate as that node.
 
-A node's file has no `security.protocol`. It follows from the listener to which an address belongs, that listener's
-entry in `listener.security.protocol.map`, and its keys, certificates and JAAS configuration.
+A node's file has no `security.protocol`. So this module finds the listener that an address belongs to. It takes that
+listener's protocol from `listener.security.protocol.map`, and uses its keys, certificates and JAAS configuration.
 """
 
 from __future__ import annotations

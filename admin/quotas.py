@@ -62,7 +62,7 @@ def parse_entity(words: Sequence[str]) -> tuple[dict[str, str | None], list[str]
 def format_quota(value: float) -> float:
     """Returns a quota value for display, as an integer if it is whole.
 
-    It is capped at the largest long, which the doubles that the cluster stores cannot represent exactly.
+    The result is capped at the largest Java long. The cluster stores quotas as doubles, which round that value up.
     """
     return min(round(value), LONG_MAX) if value == round(value) else value
 

@@ -17,7 +17,10 @@ from protocol.ids import TopicPartition
 from protocol.internal_topics import COORDINATOR_TOPICS, REMOTE_LOG_METADATA_TOPIC, SCHEMAS_TOPIC
 
 Reports: TypeAlias = dict[TopicPartition, list[ReplicaDifference]]
-"""The reports of differing replicas for each partition, sorted by lowest offset and then by most brokers."""
+"""The brokers' reports of differing replicas, by partition.
+
+Each list begins with the lowest offset. At equal offsets, the report that names the most brokers comes first.
+"""
 
 ENDING_ADVICE: Final = "wait: the brokers compare them while all replicas are in sync"
 
@@ -53,7 +56,10 @@ def group_reports(rows: Iterable[ReplicaDifference]) -> Reports:
 
 
 def find_ending(rows: Collection[ReplicaDifference]) -> dict[TopicPartition, int]:
-    """Returns the partitions whose known difference is resolved, each with the offset up to which it was rechecked."""
+    """Returns the partitions whose known difference is gone, but whose replicas are still being compared.
+
+    Each partition maps to the offset that the comparison has reached.
+    """
     reports = group_reports(rows)
     ending: dict[TopicPartition, int] = {}
     for row in rows:

@@ -1,6 +1,7 @@
 """Combines the time series of the brokers into those of the cluster. Pure.
 
-A value that may lack a part is marked as partial. If it is zero, it says nothing, and is unknown.
+A value is marked as partial if some of its data may be missing, for example from one broker. A partial value of zero
+carries no information, so it is reported as unknown (None).
 """
 
 from __future__ import annotations
@@ -18,9 +19,9 @@ from msgspec.structs import replace
 from protocol.extensions.series_call import MINUTES, NodeValues, ReadSeries, SeriesPoint, SeriesReply, TopicValues
 
 REGISTRATION_MS_MAX: Final = 30_000
-"""The usual limit of the time between a new broker's registration and its start."""
+"""The longest time that normally passes between a new broker's registration and the start of its recording."""
 DURATION_S_MIN: Final = 0.1
-"""The shortest duration of a first point from which a meaningful rate can be computed."""
+"""The minimum duration used when computing a rate, since a broker's first point may cover almost no time."""
 
 
 class Value(NamedTuple):
@@ -37,7 +38,10 @@ class _Step(NamedTuple):
     points: dict[int, SeriesPoint]
     missing_brokers: tuple[int, ...]
     lost_brokers: tuple[int, ...] = ()
-    """The missing brokers whose history is lost or unreachable. The others were down, and coordinated no group."""
+    """The brokers in `missing_brokers` that may have been running, but whose history is lost or unreachable.
+
+    The other missing brokers were down, so no group data is missing on their account.
+    """
     down_brokers: tuple[int, ...] = ()
     """The brokers that are known to have been down or fenced for some of the time."""
 
@@ -72,7 +76,10 @@ class ClusterSeries:
                     points[point.number][broker] = point
         recorded_samples = max(each.recorded_samples for each in self.replies.values())
         self.first_start_ms = None if recorded_samples > call.count * call.resolution else self._find_first_start()
-        """The time of the broker start at which recording began. None if that is before the requested points."""
+        """The time at which the first broker started and recording began.
+
+        None if that was before the requested range.
+        """
         self._steps = list(self._make_steps(points.values()))
         if window_ms is not None:
             first = bisect_right(self.times_ms, window_ms[0] - self.step_ms)
@@ -116,7 +123,8 @@ class ClusterSeries:
     def _is_joining(self, broker: int, at_ms: int, *, has_point: bool) -> bool:
         """Whether a broker starts for the first time, and only once, during the point that begins at `at_ms`.
 
-        A broker registers a moment before it starts to record, so if it has no point, the start may be a little later.
+        A broker registers a moment before it starts to record. So if it has recorded nothing for this point
+        (`has_point` is False), a start shortly after the point counts too.
         """
         if (reply := self.replies.get(broker)) is None or not reply.starts_ms:
             return False
@@ -171,8 +179,8 @@ class ClusterSeries:
     def find_peak_lags(self) -> Mapping[str, Value]:
         """Returns each group's highest lag.
 
-        A peak is partial if the lag was only a lower bound at some time, or if a lost history may have had a higher
-        one.
+        A peak is marked as partial if the true peak may be higher. That is so if the lag was only a lower bound at some
+        time, or if a broker's history is lost.
         """
         peaks = self._lags.peaks
         partial = {name for each in self.replies.values() for name in each.partly_withheld_groups}

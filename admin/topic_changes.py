@@ -51,7 +51,8 @@ def check_added_partitions(client: Client, added: Mapping[str, range | None]) ->
     """Returns warnings about groups that may skip records in new partitions, by topic. Call this before adding them.
 
     `added` has the numbers of each topic's new partitions, or None if they are not chosen yet. A Barnabas coordinator
-    commits their start for the groups that subscribe to the topic and have committed in it; this names the others.
+    protects a group that subscribes to the topic and has offsets in it, by committing the start offset of each new
+    partition. The warnings name the groups that are not protected in this way.
     """
     if not added:
         return {}

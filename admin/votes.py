@@ -41,19 +41,20 @@ class VoterStatus(NamedTuple):
     def back(self) -> list[VoterKey]:
         """The controllers that have returned with a new directory, while their lost directory is still the voter.
 
-        The quorum lists a stopped observer for five minutes, so a replaced machine may be among the observers while its
-        replacement votes.
+        An observer counts only if the voter with its id is down or lagging. The quorum keeps listing a stopped observer
+        for five minutes, so an old machine can still appear beside the voter that has replaced it.
         """
         return sorted(each for each in self.observers if each.id in self.silent)
 
     def controller(self, seat: VoterKey) -> Controller:
-        """Returns a controller, with the endpoints of the voter that has its id."""
+        """Returns a `Controller` for `seat`, with the endpoints of the current voter that has the same node id."""
         return Controller(*seat, self.endpoints.get(seat.id, {}))
 
     def check_can_add(self, new: VoterKey) -> None:
         """Checks that a controller can become a voter now.
 
-        Raises UnreachableError until it has caught up, and ClientError if the quorum needs the voter that it replaces.
+        Raises UnreachableError until it has caught up, and ClientError if removing the old voter with the same id would
+        cost the quorum its majority.
         """
         if new not in self.caught_up:
             raise UnreachableError(f"Controller {new.id} has not caught up with the quorum: is it running?")
@@ -78,8 +79,10 @@ class VoterStatus(NamedTuple):
 
 
 def observe_votes(client: Client, expected: Collection[int] = ()) -> VoterStatus:
-    """Describes the quorum, and finds out which of its voters and of the `expected` nodes run. A cluster with ZooKeeper
-    has no voters."""
+    """Describes the quorum, and checks which of its voters and of the `expected` nodes are running.
+
+    A cluster with ZooKeeper has no voters.
+    """
     liveness = observe_liveness(client, expected)
     if liveness is None:
         nobody: frozenset[int] = frozenset()

@@ -45,8 +45,8 @@ def find_disks(
 def next_batch(moves: Moves, disks: Mapping[tuple[int, str], Disk], per_broker: int) -> Moves:
     """Returns moves whose copies fit on the disks now, with at most `per_broker` for each receiving broker.
 
-    The smallest go first. A batch then has similar sizes, so it seldom waits for one large copy, and most partitions
-    of a dead broker are safe again early.
+    The smallest partitions go first. So the moves of a batch have similar sizes, and seldom wait for one large copy. It
+    also restores the replication of most of a dead broker's partitions early.
     """
     added: Counter[Disk] = Counter()
     copies: Counter[int] = Counter()

@@ -1,7 +1,8 @@
 """Executes the plan of a rebalance or a decommission, in batches and under a throttle.
 
 It stores nothing: after an interruption the cluster finishes the current batch, and the next run plans from the state
-that it finds. Before each batch it waits for all other moves, and drops planned moves whose partitions have changed.
+that it finds. Before each batch, it waits until no other move is running. It skips a planned move if the partition has
+changed since planning.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ DELETION_S: Final = 120.0
 _CANNOT_RELOCATE: Final = (ErrorCode.INVALID_TOPIC_EXCEPTION, ErrorCode.POLICY_VIOLATION)
 """The errors with which a broker refuses to move a replica between its log directories.
 
-The topic's name is too long for the name of the copy, or the broker does not move this kind of log.
+Either the topic's name is too long for the temporary directory of the copy, or the broker cannot move this kind of log.
 """
 
 
@@ -100,7 +101,8 @@ class Executor:
     def remove_throttles(self, topics: Collection[str] | None = None) -> None:
         """Removes the throttles that no running move needs, including the ones of an earlier run.
 
-        A broker that is down keeps its rates until a later run. They limit nothing without the topics' lists.
+        A broker that is down keeps its throttle rates until a later run. That is harmless, because a rate applies only
+        to replicas in a topic's throttled replica lists, which are removed.
         """
         client = self._client
         retry(client, lambda: throttle.end(client, reassignments(client), {}, topics))
@@ -173,7 +175,8 @@ class Executor:
     def _next_batch(self, moves: Moves) -> Moves:
         """Returns the next moves that fit on the disks, waiting for space if necessary. Raises MoveError.
 
-        The finished plan respects the disk usage limit. Meanwhile, disks may use half of the space above that limit.
+        The disk usage limit holds only for the final result. While moves run, a disk may fill up halfway between that
+        limit and 100%.
         """
         until = time.monotonic() + DELETION_S
         limit = (1 + self._max_disk_usage) / 2
@@ -239,7 +242,8 @@ class Executor:
     def _verify(self, moves: Moves) -> None:
         """Checks that the finished moves took effect, and raises MoveError if not.
 
-        Somebody else then cancelled or replaced a move, and starting it again would undo their change.
+        A move that took no effect was cancelled or replaced by somebody else. It is not started again, because that
+        would undo their change.
         """
         until = time.monotonic() + PROPAGATION_S
         relocated = [name for name, move in moves.items() if move.relocated]

@@ -25,7 +25,7 @@ class LogDir(NamedTuple):
     is_full: bool = False
     """Whether the directory rejects writes for lack of space.
 
-    `free_bytes` is then negative, and includes what its replicas need to catch up.
+    If so, `free_bytes` is negative, and also accounts for the data that its replicas must fetch to catch up.
     """
 
     @property
@@ -142,7 +142,8 @@ def directory_loads(layout: Layout) -> dict[tuple[int, str], Load]:
 def is_on_full_disk(layout: Layout, broker: int, paths: Mapping[int, str]) -> bool:
     """Whether a broker's replica is in a full log directory.
 
-    A replica that is missing from `paths` counts if all the broker's directories are full: it may not exist yet.
+    `paths` maps broker ids to the log directories of the partition's replicas. If the broker is not in it, as for a
+    replica that does not exist yet, the result is True only if all its directories are full.
     """
     directories = layout.brokers[broker].directories if broker in layout.brokers else {}
     if broker in paths:

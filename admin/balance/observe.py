@@ -120,7 +120,7 @@ def largest_sizes(directories: Iterable[Directory]) -> dict[TopicPartition, int]
 def running_moves(moving: Mapping[TopicPartition, Reassignment], directories: Collection[Directory]) -> Moves:
     """Returns the moves in progress: reassignments, and moves between log directories.
 
-    A move between directories lists only the brokers that perform it.
+    For a partition that only moves between directories, `before` and `after` list only the brokers on which it moves.
     """
     sizes = largest_sizes(directories)
     moves = {

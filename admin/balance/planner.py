@@ -1,11 +1,11 @@
 """Plans a rebalance or a decommission. Pure and deterministic.
 
 Every plan keeps the replication factors, spreads each partition over at least as many machines and racks as before
-(unless one goes away), and adds nothing to a disk that would then be above its limit. A plan is the difference between
-the first and the last assignment of the search, so no replica is copied twice.
+(unless one goes away), and adds nothing to a disk that would then be above its limit. The search may move a replica
+several times, but the plan has only the net change, so no replica is copied twice.
 
-A plan may copy more than the least that would even out the bytes, because it also spreads topics, and respects racks
-and log directories. Differences below 1 MB do not count.
+A plan may copy more data than is needed to even out the bytes, because it also spreads topics, and respects racks and
+log directories. Differences below 1 MB do not count.
 """
 
 from __future__ import annotations
@@ -27,8 +27,8 @@ NEGLIGIBLE: Final = 0.005
 def plan_rebalance(layout: Layout, tolerance: float = TOLERANCE) -> Moves:
     """Returns the moves that spread replicas over machines and racks, and even out bytes, replicas and leaders.
 
-    Replicas leave full disks first. Apart from that, partitions stay as they are if they are pinned, or have a replica
-    outside the usable log directories.
+    The first step moves replicas off full disks. The later steps skip a partition that is pinned, or that has a replica
+    in a cordoned, offline or full log directory.
     """
     planner = _Planner(layout, tolerance)
     planner.relieve_full_disks()
@@ -50,8 +50,8 @@ def plan_rebalance(layout: Layout, tolerance: float = TOLERANCE) -> Moves:
 def plan_decommission(layout: Layout, leaving: Collection[int], directory: str | None = None) -> Moves:
     """Returns the moves that empty the brokers, or only their `directory`. Pinned partitions stay. Raises PlanError.
 
-    No other replica moves, unless its broker is cordoned or unregistered: a controller rejects an assignment that names
-    such a broker.
+    If a reassigned partition also has a replica on another cordoned or unregistered broker, that replica moves too,
+    because the controller rejects assignments that name such a broker. No other replica moves.
     """
     layout = cordon(layout, leaving, directory)
     brokers = layout.brokers
@@ -149,7 +149,10 @@ class _Planner:
         return self._replicas[partition] != list(self.partitions[partition].replicas)
 
     def moves(self, elect: Iterable[int] = ()) -> Moves:
-        """Returns the changes. The partitions in `elect` are included if their preferred replica does not lead."""
+        """Returns a move for each partition whose replicas or log directories the plan has changed.
+
+        An unchanged partition in `elect` also gets a move if its preferred replica is not the leader.
+        """
         unled = {each for each in elect if self.partitions[each].leader != self._replicas[each][0]}
         moves = {}
         for partition, old in enumerate(self.partitions):
@@ -206,7 +209,8 @@ class _Planner:
     def _free_weights(self) -> list[float]:
         """Returns each broker's free bytes, counting replicas of negligible size as free space.
 
-        Free and used bytes then have a constant sum, so the brokers' targets are the same before and after a plan.
+        The used bytes ignore those replicas too. So free plus used bytes stays constant, and each broker has the same
+        target size before and after a plan.
         """
         free = {broker: sum(paths.values()) for broker, paths in self._free.items()}
         for partition, weight in enumerate(self._weights):
@@ -293,7 +297,10 @@ class _Planner:
         return bool(targets)
 
     def demote_full_replicas(self) -> None:
-        """Changes the preferred replica of each moved partition if it is on a full disk, because it will be elected."""
+        """Picks another preferred leader for each moved partition whose first replica is on a full disk.
+
+        A move ends with a preferred leader election, and a leader on a full disk would reject writes.
+        """
         for partition, replicas in enumerate(self._replicas):
             is_moved = self.is_reassigned(partition) or self._paths[partition] != self.partitions[partition].directories
             if is_moved and self._is_on_full_disk(partition, replicas[0]):

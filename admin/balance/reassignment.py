@@ -1,8 +1,8 @@
 """Plans a reassignment that spreads all replicas evenly over the given brokers and moves as few as possible.
 
-Replicas that must move go to the brokers with the fewest. Then brokers that still have more than others give up some. A
-partition's replicas stay on different machines and racks where possible. Finally, replica lists are reordered to
-balance the preferred leaders, which moves no data.
+Replicas that must move go to the brokers with the fewest. Then further replicas move from the fullest brokers to the
+emptiest. A partition's replicas stay on different machines and racks where possible. Finally, replica lists are
+reordered to balance the preferred leaders, which moves no data.
 
 Pure. It balances the number of replicas, not their size, and is the only planner that changes replication factors.
 `planner.py` plans by size, and gives other plans even for partitions of equal size.

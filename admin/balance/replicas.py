@@ -1,12 +1,13 @@
 """Evens out replicas among bins: the brokers of a cluster, or the log directories of a broker.
 
-There are three goals. In order of priority: bytes, the replicas of each topic, and all replicas. Each step improves one
-goal and worsens none of a higher priority, so the search ends, and a second search finds nothing. The goals are tried
-in another order, bytes last, because even counts usually bring even bytes with them.
+Three things are evened out. In order of priority, they are the bytes per bin, each topic's replica count per bin, and
+the total replica count per bin. Each step improves one goal and worsens none of a higher priority, so the search ends,
+and a second search finds nothing. The goals are tried in another order, bytes last, because even counts usually bring
+even bytes with them.
 
-The measure for bytes is the sum of the squared distances from a band around each bin's target. The search starts only
-if a bin is outside the tolerance, but then aims at half of it. Partitions can therefore grow and shrink afterwards
-without causing more moves.
+Each bin has a target size with a tolerance band around it. The byte imbalance is the sum of the bins' squared distances
+from their bands. The search starts only if a bin is outside the tolerance, but then aims for half the tolerance.
+Partitions can therefore grow and shrink afterwards without causing more moves.
 
 A partition is an index into lists that are sorted by size, so a sorted list of partitions can be searched by size.
 """
@@ -148,7 +149,7 @@ class ReplicaBalancer:
     def _transfer(self, candidates: list[int], source: int, target: int, most: int) -> int:
         """Moves up to `most` replicas from `source` to `target`, and returns how many moved.
 
-        It prefers the size that evens out the bytes and the counts of the two bins at the same time.
+        It prefers replicas of a size that evens out both the bytes and the replica counts of the two bins.
         """
         ideal = (self._excess[source] - self._excess[target]) / max(self._counts[source] - self._counts[target], 1)
         largest = self._allowed_bytes(source, target)
@@ -167,7 +168,12 @@ class ReplicaBalancer:
         return moved
 
     def _swap_topics(self, candidates: list[int], source: int, target: int) -> bool:
-        """Exchanges a replica that is too large to move alone for one of another topic."""
+        """Swaps one of the `candidates` on `source` with a replica of another topic on `target`.
+
+        Returns whether it did.
+
+        This is for replicas so large that moving one without a swap would unbalance the bytes.
+        """
         forward, backward = self._allowed_bytes(source, target), self._allowed_bytes(target, source)
         others = self._movable[target]
         start = self._count_up_to(candidates, forward)
@@ -188,7 +194,7 @@ class ReplicaBalancer:
         return counts[source] > counts[target]
 
     def _allowed_bytes(self, source: int, target: int) -> int:
-        """Returns the most bytes that can move without making the bytes less even."""
+        """Returns the most bytes that can move from `source` to `target` without worsening their size balance."""
         of_source, of_target = self._excess[source], self._excess[target]
         return max(0, of_source - of_target, min(of_source + self._band, self._band - of_target))
 

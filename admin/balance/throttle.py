@@ -1,11 +1,13 @@
 """Replication throttles for a reassignment. Counterpart: the throttles of ReassignPartitionsCommand.
 
-The throttled replica lists are marked as belonging to a reassignment, and identify the brokers that have a rate
-(`protocol/throttled_replicas.py`). A Barnabas controller removes lists and rates when the moves end. This module
-removes them for Apache Kafka, and for moves that never started. It never touches other throttles.
+A throttle consists of throttled replica lists on topics, and rates on brokers. Our lists are marked as belonging to a
+reassignment, and show which brokers were given a rate (`protocol/throttled_replicas.py`). A Barnabas controller removes
+lists and rates when the moves end. This module removes them for Apache Kafka, and for moves that never started. It
+never touches other throttles.
 
-`rebalance` and `decommission` also mark the rates themselves, by their last four digits. A later run then recognizes a
-rate that no list points to: the one for moves between directories, or one on a broker that was down during the cleanup.
+`rebalance` and `decommission` also mark each rate, by giving it fixed last four digits. So a later run can recognize
+and remove a rate that has no list. That applies to the rate for moves between directories, and to the rates of a broker
+that was down during the cleanup.
 """
 
 from __future__ import annotations
@@ -50,7 +52,10 @@ _RATE_MARK: Final = 7_613
 
 
 def _is_of(lists: ThrottledReplicas, copies: Copies) -> bool:
-    """Whether a topic's throttled replica lists were set for a reassignment, by us or by Kafka's tool for `copies`."""
+    """Whether a topic's throttled replica lists were set for a reassignment, rather than by a user.
+
+    That is so if they have our mark, or if they contain all replicas in `copies`, as Kafka's tool sets them.
+    """
     return lists.is_marked or (
         bool(copies)
         and all(
@@ -83,9 +88,9 @@ def marked_rate(rate: int) -> int:
 
 
 def add(client: Client, moves: Moves, rate: int) -> set[int]:
-    """Throttles the moves to a marked rate, and leaves a user's lists and rates as they are. Idempotent.
+    """Throttles the moves to `rate`, without changing any throttle settings that a user has made. Idempotent.
 
-    Returns the brokers whose own rates apply instead. Raises UnreachableError if it has to be retried.
+    Returns the brokers that keep a user's rate instead. Raises UnreachableError if the call must be retried.
     """
     topics = {name.topic for name, move in moves.items() if move.added}.intersection(topic_names(client))
     topics -= topics_with_own_lists(client, topics)
@@ -118,7 +123,10 @@ def add(client: Client, moves: Moves, rate: int) -> set[int]:
 
 
 def change_rate(client: Client, rate: int | None) -> None:
-    """Changes or removes the throttle rates that our commands set, so that leftover moves follow the new options."""
+    """Sets all throttle rates that our commands have made to `rate`, or removes them if it is None.
+
+    So moves that are still running from an earlier command follow the current command's options.
+    """
 
     def change(broker: int) -> None:
         if marked := _rates(client, broker)[0]:
@@ -179,10 +187,10 @@ def _check_free(client: Client, topics: Collection[str], brokers: Sequence[int])
 def end(
     client: Client, moving: Collection[TopicPartition], ended: Copies, among: Collection[str] | None = None
 ) -> list[int]:
-    """Removes the throttles of finished moves, and returns the offline brokers, which keep theirs.
+    """Removes the throttles of finished moves, and returns the brokers that are down and so stay throttled.
 
-    `moving` are the partitions that are still moving, and `ended` the ones that the caller knows to be finished.
-    `among` limits the search for lists to these topics.
+    `moving` are the partitions that are still moving, and `ended` the ones that the caller knows to be finished. If
+    `among` is given, only these topics are checked for throttled replica lists.
     """
     there = client.retry(client.view).nodes.keys()
     topics, brokers, needed = _unneeded_throttles(client, moving, ended, among)

@@ -3,9 +3,9 @@
 That progress is stored in a compacted topic, because committed offsets expire and cannot describe a range of time. Each
 record there has a group and a partition of a dead letter topic as its key, and a `_Progress` as its value.
 
-Each group has such a topic. Its name begins with the group's, so an application's ACLs cover its own and no other.
-Release 0.4.0, and users with the ACLs that it needed, know only one topic for all groups. So a user reads and writes
-both topics as far as it may, and needs one of them.
+Each group has its own progress topic. The topic's name begins with the group's name, so an application's prefix ACL
+covers only its own. Release 0.4.0 used one shared progress topic instead, and some users have ACLs only for that. So
+the code reads and writes whichever of the two topics the user may access.
 """
 
 from __future__ import annotations
@@ -101,7 +101,10 @@ class OffsetRanges:
 class _Progress(msgspec.Struct):
     ranges: list[tuple[int, int]] = []
     newest_ms: int = -1
-    """The highest timestamp that was read. A newer record within `ranges` reuses an offset that the log had lost."""
+    """The highest timestamp among the dead letters that were read.
+
+    A newer record within `ranges` was not replayed: the log was truncated, and its offset was used again.
+    """
 
 
 def name_progress_topic(group: str) -> str:
@@ -131,7 +134,10 @@ class DeadLetterQueue:
             raise ClientError(f"Group {group} has no dead letter topic (`{setting} {TOPIC_NAME}=TOPIC`)")
         self.client, self.group, self.topic = client, group, name
         self.offsets = log_ranges(client, name)
-        """The offset range of each partition when the queue was opened. Records that fail again lie beyond it."""
+        """The offset range of each partition of the dead letter topic, as of when this object was created.
+
+        A replayed record that fails again lands after this range, so the same run does not replay it twice.
+        """
         if not self.offsets:
             raise ClientError(f"The dead letter topic {name} of group {group} does not exist")
         self.done = {each: OffsetRanges() for each in self.offsets}
@@ -140,7 +146,7 @@ class DeadLetterQueue:
         self._topic_id = _topic_id(client, name)
         self._own_topic = name_progress_topic(group)
         self._progress_topics = [PROGRESS_TOPIC, self._own_topic]
-        """The progress topics to which this user has not been denied access."""
+        """The progress topics still in use. A topic is dropped from this list when the user is denied access to it."""
         self._stored: dict[str, dict[TopicPartition, _Progress]] = {}
         """The replay progress that was loaded at the start, for each progress topic that exists."""
         self._use_progress_topics(self._load_progress)

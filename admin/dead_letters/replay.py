@@ -1,7 +1,8 @@
 """Sends dead letters back to their source topics, at least once.
 
-A replayed record is a new record in its old partition, with its key, value and headers and the present time. The
-progress is saved after each chunk, so only an interrupted run, or two at the same time, can send a letter twice.
+A replayed record is a new record in the source partition. It has the original key, value and headers, and the current
+time as its timestamp. The progress is saved after each chunk, so only an interrupted run, or two at the same time, can
+send a letter twice.
 """
 
 from __future__ import annotations

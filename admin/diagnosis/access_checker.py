@@ -174,7 +174,8 @@ class AccessChecker:
     def _is_local(self, broker: Broker) -> bool:
         """Whether the broker runs on this machine.
 
-        On a machine that is not a node, a local address is the end of a tunnel, which may not forward all ports.
+        This is always False on a machine that is not a node. There, a broker with a local address is reached through a
+        tunnel, which may not forward all ports.
         """
         return self._is_on_node and is_local_host(broker.host)
 

@@ -1,8 +1,8 @@
-"""Asks each broker of a snapshot with its own client, and all of them concurrently.
+"""Queries all brokers of a snapshot concurrently, each with its own client.
 
-A broker's error is recorded for that broker and part alone. After a timeout, the broker is still asked for the other
-parts, because a hung disk stops only some requests. But it gets little time for each, and requests about the whole
-cluster go to another broker.
+An error is recorded only for that broker and that part of the snapshot. After a timeout, the broker is still asked for
+the other parts, because a hung disk blocks only some requests. But these requests get a short timeout, and cluster-wide
+requests go to another broker.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Collects a snapshot from a cluster, without changing or evaluating anything.
 
 The parts are independent: an error, an unsupported API or a timeout is recorded under the part's name, and the others
-continue. So are the brokers (`broker_clients.py`), and unreachable ones are skipped. The number of requests grows only
-with the number of brokers; work per partition, transaction or group is limited.
+continue. The brokers are independent in the same way (`broker_clients.py`), and unreachable brokers are skipped. The
+number of requests grows only with the number of brokers; work per partition, transaction or group is limited.
 """
 
 from __future__ import annotations
@@ -123,7 +123,8 @@ class SnapshotCollector:
         """Prepares a collection. `pages` are HTTP addresses of nodes. `progress` receives the number of completed
         STEPS.
 
-        Generated bootstrap addresses may name machines that have since been replaced, so one that responds is enough.
+        With `is_bootstrap_generated`, the addresses come from `barnabas init` and may include replaced machines. It is
+        then enough that one of them responds.
         """
         self._is_bootstrap_generated = is_bootstrap_generated
         self._bootstrap = bootstrap

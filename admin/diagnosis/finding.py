@@ -39,16 +39,17 @@ class Finding(NamedTuple):
     group: str | None = None
     """The id of the group that the finding is about, if any."""
     topic: str | None = None
-    """The topic that is less durable than the cluster's default."""
+    """The name of the topic, if the finding says that a topic is less durable than the cluster's default."""
     tracked_as: Kind | None = None
     """The kind under which the watcher tracks this finding, if it differs from `kind`.
 
-    So a stuck consumer that then dies stays one problem, and is not reported as resolved.
+    For example, a stuck consumer that later dies changes its `kind`. It must stay one problem, and not be reported as
+    resolved.
     """
     user: str | None = None
     """The user whose requests are refused."""
     nodes: tuple[int, ...] = ()
-    """The nodes whose failure would explain this finding. `problems.py` groups findings by them."""
+    """The nodes whose failure would explain this finding. `problems.py` combines findings with the same cause."""
     last_resort: str = ""
     """The part of the remedy that applies if `nodes` never come back."""
 

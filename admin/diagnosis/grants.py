@@ -1,6 +1,7 @@
 """Builds the ACL commands that grant a user the access that it was denied. Pure.
 
-A client is denied only the first step of its work, which is often Describe. So the commands grant a whole role.
+A client stops at its first denial, often Describe, so the denials do not show everything that it needs. The commands
+therefore grant a whole role, such as `produce` or `consume`.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
 """Reconstructs rebalances, with the members that joined and left, from the records of `__consumer_offsets`.
 
 For a classic group, the coordinator writes one record per generation, with its members. For a consumer (KIP-848), share
-or streams group, it writes one per member that joins or leaves, followed by one for the new epoch. So this also works
-with Apache Kafka, as far back as the log reaches. The records do not distinguish leaving from a session timeout.
+or streams group, it writes a record for each member that joins or leaves, followed by a record for the new epoch. These
+are Kafka's own records, so this also works with Apache Kafka, as far back as the log reaches. The records do not
+distinguish leaving from a session timeout.
 """
 
 from __future__ import annotations
@@ -67,8 +68,8 @@ class Rebalance(NamedTuple):
     is_harmless: bool = False
     """Whether the rebalance pauses no consumer.
 
-    Members of a share group revoke nothing. Schema registries only elect their leader, and leave and join at every
-    restart of a node.
+    This is true for share groups, whose members revoke no partitions. It is also true for schema registries, which use
+    their group only to elect a leader, and rejoin at every restart of a node.
     """
 
 

@@ -1,7 +1,7 @@
 """The kinds of findings. Each is declared once, and `make docs` writes docs/reference/findings.md from here.
 
-The order of the declarations is that of a watcher's message: a kind comes before those that can be its symptoms. Kinds
-without a headline come last, wherever they are declared.
+A message of `doctor --watch` lists findings in the order in which their kinds are declared here. So declare a cause
+before its symptoms. Kinds without a headline come last, wherever they are declared.
 """
 
 from __future__ import annotations
@@ -38,9 +38,12 @@ class Urgency(Enum):
     WARNING = "warning"
     VARIES = "varies"
     SENT_NOTE = "note, sent"
-    """A note that the watcher sends. Plain `doctor` keeps it a note, because scripts rely on its exit code."""
+    """A note that `doctor --watch` sends as an alert.
+
+    It is not a warning, because that would change the exit code of plain `doctor`, on which scripts rely.
+    """
     NOTE_SENT_AFTER_INIT = "note, sent after `init`"
-    """A note that the watcher sends only if it names a `topic`, as in a cluster from `barnabas init`."""
+    """A note that `doctor --watch` sends only if the finding's `topic` is set, as in a cluster from `barnabas init`."""
     NOTE = "note"
 
 
@@ -69,7 +72,8 @@ class Kind(str):
     headline: str
     """The cause as it appears in the title of a watcher's message.
 
-    It contains no name that an application can choose. `{host}` needs a subject that is ID, ID:ANYTHING or HOST:PORT.
+    It never includes names that applications choose, such as topics or groups. It may use the placeholder `{host}` if
+    the finding's subject has the form ID, ID:ANYTHING or HOST:PORT.
     """
     alerts: tuple[str, ...]
     """The Prometheus alerts for the same problem."""

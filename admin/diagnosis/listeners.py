@@ -22,7 +22,10 @@ _PROTOCOLS: Final = "listener.security.protocol.map"
 
 
 def collect_listeners(snapshot: Snapshot, bootstrap: Address, settings: Settings) -> None:
-    """Sets `listeners` of the broker at the bootstrap address. If that fails, the advice is only less exact."""
+    """Fetches the listeners of the broker at the bootstrap address, and stores them in the snapshot.
+
+    Errors are ignored, because the listeners only make the advice about a wrong address more exact.
+    """
     overrides = {Address(each.host, each.port): resolve_override(bootstrap) for each in snapshot.brokers}
     with suppress(ClientError, ConfigError), overriding_addresses(overrides), Client([bootstrap], settings) as client:
         # No response says which broker has sent it, but a broker describes only itself.

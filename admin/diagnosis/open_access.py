@@ -1,4 +1,4 @@
-"""Collects the settings with which a node of `barnabas init` lets everyone in."""
+"""Finds broker settings that give everyone access, in a cluster from `barnabas init`."""
 
 from __future__ import annotations
 
@@ -21,7 +21,8 @@ _ANONYMOUS: Final = "User:ANONYMOUS"
 def collect_open_access(client: Client, snapshot: Snapshot, broker: Broker, entries: Sequence[Entry]) -> None:
     """Records in `broker.open_access` which of its settings give everyone access.
 
-    `entries` are the broker's settings. As in Kafka, they hide the values of the authorizer's keys.
+    `entries` are the broker's settings from DescribeConfigs. That response hides the values of the authorizer's
+    settings, so they are fetched separately if needed.
     """
     settings = {each.name: each.value for each in entries}
     if not settings.get(CLUSTER_ID_KEY):

@@ -1,6 +1,6 @@
-"""Groups findings by their cause, for people: a stopped node is one problem, and its findings are the details. Pure.
+"""Groups findings by their cause, so that a stopped node is shown as one problem with several details. Pure.
 
-JSON output and the watcher keep the findings apart, because programs and `--ignore` select them by kind.
+JSON output and `doctor --watch` do not group findings, because programs and `--ignore` select them by kind.
 """
 
 from __future__ import annotations

@@ -55,7 +55,10 @@ class ClusterSampler:
         self._described: set[str] = set()
         """The groups whose subscriptions were read since the last refresh."""
         self._denied: set[str] = set()
-        """The groups with a topic that the user may not describe. Repeated denials would alarm the cluster's owner."""
+        """The groups that subscribe to a topic which the user may not describe.
+
+        Their subscriptions are not requested again, because repeated denials would alarm the cluster's operator.
+        """
         self._unlisted: dict[int, str] = {}
         """The brokers that did not list their groups in the last refresh, with the reason."""
         self._turn = 0

@@ -38,7 +38,10 @@ _STATUS_FIELDS: Final[dict[Status[Any], str]] = {
     node_status.REFUSALS: "refusals",
     node_status.CLUSTER_FILE: "cluster_file",
 }
-"""Maps statuses to their fields of `Broker` in the released snapshot format. A new status needs no field."""
+"""The field of `Broker` that holds each status in the released snapshot format.
+
+Newer statuses have no field of their own, and are stored in `Broker.statuses`.
+"""
 
 
 class Struct(msgspec.Struct, kw_only=True, omit_defaults=True):
@@ -236,7 +239,10 @@ class Broker(Struct):
         return bool(self.log_dirs) and all(each.is_cordoned for each in self.log_dirs)
 
     def read_status(self, status: Status[T]) -> T | None:
-        """Returns a status that the broker reported. If it did not, returns its field's default, or else None."""
+        """Returns a status that the broker reported.
+
+        If the broker did not report it, the result is None, or the field's default for a status that has its own field.
+        """
         if status in _STATUS_FIELDS:
             value: T | None = getattr(self, _STATUS_FIELDS[status])
             return value
@@ -267,9 +273,12 @@ class Topic(Struct):
     name: str
     partitions: list[Partition]
     min_isr: int | None = None
-    """min.insync.replicas, where it was looked up: for internal topics, and if replicas lag or share a machine."""
+    """The topic's min.insync.replicas, or None if it was not fetched.
+
+    It is fetched only for internal topics, and for topics whose replicas lag or share a machine.
+    """
     is_tiered: bool = False
-    """remote.storage.enable, which is looked up only if no broker has a store."""
+    """Whether the topic has remote.storage.enable set. This is fetched only if no broker has tiered storage."""
     durability: dict[str, str] = {}
     """The topic's own settings that affect durability. Collected only in a cluster from `barnabas init`."""
 

@@ -1,4 +1,4 @@
-"""Turns a snapshot into the watcher's input: the problems, and the limits of what the check could see. Pure."""
+"""Turns a snapshot into the watcher's input: the problems found, and what could not be checked. Pure."""
 
 from __future__ import annotations
 
@@ -20,12 +20,15 @@ class Check(NamedTuple):
     gaps: frozenset[str] | None = frozenset()
     """The brokers and parts that could not be checked; None stands for the whole cluster."""
     undecided: frozenset[FindingKey] = frozenset()
-    """The problems that a node has too little history to find or to rule out."""
+    """The problems that can be neither confirmed nor ruled out yet, because a node has too little history."""
     situation: Situation = Situation()
 
 
 def is_urgent(finding: Finding) -> bool:
-    """Whether a note needs the operator's action, as a weak topic in a cluster from `barnabas init` does."""
+    """Whether a finding needs the operator's action even though it is only a note.
+
+    An example is a topic with too few replicas in a cluster from `barnabas init`.
+    """
     return _is_sent(finding) and finding.kind is not kinds.NOT_LOOKED_AT
 
 

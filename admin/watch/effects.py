@@ -26,7 +26,7 @@ class Situation(NamedTuple):
     effect: Effect = Effect.UNKNOWN
     hosts: Mapping[int, str] = {}
     down: frozenset[int] = frozenset()
-    """The nodes that do not respond while there is no controller that could fence them."""
+    """The nodes that do not respond, if the quorum has no leader and so cannot fence them. Otherwise empty."""
 
     def summarize(self, findings: Sequence[Finding]) -> str:
         """Returns a headline for sorted findings: their causes and the effect on applications.

@@ -77,10 +77,9 @@ class Notification(NamedTuple):
     def _chat_text(self) -> str:
         """Returns the message for Slack and Mattermost, with the body in a code block to disable markup and mentions.
 
-        Slack reads <...> even there, and backticks could end the block. Mattermost shows entities there as they are, so
-        `&` is escaped only where Slack would take it for one.
-
-        Mattermost shows entities there as they are, so `&` is escaped only where Slack would take it for one.
+        Slack interprets <...> even in a code block, so angle brackets are escaped. Backticks are replaced, because they
+        could end the block. `&` is escaped only where it begins an HTML entity, because Mattermost would show `&amp;`
+        literally.
         """
         body = re.sub(r"&(?=#?\w+;)", "&amp;", self.to_body())
         body = body.replace("<", "&lt;").replace(">", "&gt;").replace("`", "'")

@@ -18,7 +18,7 @@ LONGEST_RETRY_S: Final = 300.0
 ATTEMPTS_BEFORE_NEXT: Final = 10
 """How many failed attempts a message gets before a newer one replaces it.
 
-A receiver may reject just that message, and the newer one lists all problems too.
+The receiver may be rejecting only this one message. Little is lost, because each message lists all current problems.
 """
 
 Delivery = Callable[[], None]
@@ -54,7 +54,8 @@ class Outbox:
     def try_now(self, delivery: Delivery) -> None:
         """Attempts a delivery once, unless the outbox is busy.
 
-        It is never retried: a late ping could hide a new problem.
+        This is for pings, which tell a monitoring service that the cluster works. They are never retried, because a
+        late ping could hide a new problem.
         """
         with self._changed:
             if self.is_idle:

@@ -95,7 +95,8 @@ def _build_teams(notification: Notification) -> Payload:
 def _build_workflow(notification: Notification) -> Payload:
     """Builds a payload for a Microsoft workflow, with both the Teams card and the plain JSON fields.
 
-    The URL does not show whether it is Teams' workflow, which reads the card, or a user's own.
+    The URL does not show whether it belongs to the standard Teams workflow, which reads the card, or to a custom
+    workflow.
     """
     return Payload(json.dumps(json.loads(notification.to_json()) | json.loads(_build_teams(notification).body)))
 

@@ -1,10 +1,11 @@
 """Decides when the watcher sends a message. A pure state machine.
 
-A problem is reported once checks have found it for `hold_s` in total, and has ended once it was absent for as long. So
-a restart sends nothing, and a crash loop sends one message. One fault causes several findings, which begin and end at
-different times. Therefore a message reports all current problems, and an ending waits for others that are under way.
+A problem is reported once checks have found it for `hold_s` in total, and counts as resolved once it has been absent
+for `hold_s`. So a restart sends nothing, and a crash loop sends one message. One fault causes several findings, which
+begin and end at different times. Therefore a message reports all current problems, and the report of a resolved problem
+waits a while for other problems that are about to be resolved.
 
-A check that sees less of the cluster than the one that found a problem does not end that problem.
+A check cannot resolve a problem if it could see less of the cluster than the check that found the problem.
 """
 
 from __future__ import annotations
@@ -19,9 +20,9 @@ from admin.watch.notification import Event, Notification
 
 REMINDER_S: Final = 86_400.0
 HOLD_FACTORS: Final = {kinds.GROUP_REBALANCES: 5}
-"""Multiplies the time that a kind of finding must last before it is reported.
+"""For some kinds of findings, a factor on the time that they must last before they are reported.
 
-A rolling deployment of many consumers takes longer than the restart of a node.
+Group rebalances get more time, because a rolling deployment of many consumers takes longer than a node restart.
 """
 CHECKS_PER_REBALANCE_READ: Final = 10
 
@@ -67,7 +68,10 @@ class ProblemTracker:
 
     @property
     def is_healthy(self) -> bool:
-        """Whether the last check has found no problem, and has ruled out the reported ones."""
+        """Whether all tracked problems were absent in the last check.
+
+        A problem that could not be checked is not absent.
+        """
         return all(each.absent_since_s is not None for each in self._problems.values())
 
     @property
@@ -158,7 +162,8 @@ class ProblemTracker:
 def _is_hidden(problem: _Problem, check: Check) -> bool:
     """Whether the check may have missed the problem because it could not see everything.
 
-    If the check has a gap but reports no problem at all, the user has chosen to ignore that gap.
+    Something that cannot be checked is normally reported as a problem itself. If the check reports no problems at all,
+    the user is ignoring that gap with `--ignore`, so it hides nothing.
     """
     if check.gaps is None:
         return problem.gaps is not None

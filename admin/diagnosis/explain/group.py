@@ -45,7 +45,7 @@ class Lag(msgspec.Struct, kw_only=True):
     """The member that the partition is assigned to, if any."""
     has_leader: bool = True
     is_held_back: bool = False
-    """Whether the unread records are in an open transaction."""
+    """Whether the group has read up to the last stable offset, and an open transaction blocks the remaining records."""
     has_moved: bool = False
     """Whether the committed offset moved between two samples."""
     time: TimeLag | UnsetType = UNSET
@@ -109,7 +109,10 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     unowned: list[str] | UnsetType = UNSET
     """The subscribed partitions that are assigned to no member, although the group is stable."""
     type: str | UnsetType = UNSET
-    """The group's type. Like the next four fields, it is unset for consumer groups."""
+    """The group's type.
+
+    It is unset for consumer groups, as are `protocol`, `shares`, `dead_letter_topic` and `tasks`.
+    """
     protocol: str | UnsetType = UNSET
     """The protocol type of a classic group that reads no topics."""
     shares: list[queue.SharePartitionFacts] | UnsetType = UNSET

@@ -81,7 +81,8 @@ def _of_closed_port(
 ) -> Iterator[Finding]:
     """Yields a finding for a client port that this machine cannot reach, unless other nodes already report it.
 
-    What the other nodes see takes precedence, because only this machine may lack a route.
+    If another node can reach the port, the failure is reported only as unchecked, because the cause may be this
+    machine's own network.
     """
     wanted = broker.id, CLIENTS_LISTENER
     by_peers = [each for peer in snapshot.brokers for each in peer.health.report.listeners]

@@ -36,7 +36,10 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def find_undecided(snapshot: Snapshot) -> Iterator[FindingKey]:
-    """Yields the keys of disk-filling findings that cannot be ruled out, as the broker restarted within a day."""
+    """Yields the key of a disk-filling finding for each log directory that has no forecast yet.
+
+    A broker has no forecast for up to a day after a restart, so the problem can be neither found nor ruled out.
+    """
     for broker in snapshot.brokers:
         for each in broker.log_dirs:
             if each.path not in broker.forecast.full_in_s:

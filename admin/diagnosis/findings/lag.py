@@ -102,7 +102,10 @@ def _describe_backlog(backlog: Backlog, snapshot: Snapshot) -> Finding:
 
 
 def find_undecided(snapshot: Snapshot) -> Iterator[FindingKey]:
-    """Yields the keys of lag findings that cannot be ruled out yet, as the coordinator has only begun to sample."""
+    """Yields the keys of the lag findings that can be neither confirmed nor ruled out yet.
+
+    This happens while a group's coordinator has only just begun to sample its offsets.
+    """
     yield from ((kinds.GROUP_STUCK, "", each.group) for each in snapshot.backlogs)
     for each in snapshot.lags:
         lag = each.total

@@ -1,6 +1,7 @@
 """Checks what would stop if a single machine were lost, by the rules of `can-stop`.
 
-It judges the assignment of replicas and votes as if all nodes ran and were in sync, so a restart changes no finding.
+It looks only at where the replicas and voters are placed, and assumes that all nodes are running and in sync. So
+restarting a node does not change the findings.
 """
 
 from __future__ import annotations
@@ -45,7 +46,10 @@ def list_hosts(snapshot: Snapshot) -> dict[int, str | None]:
 
 
 def find_topics_sharing_machines(snapshot: Snapshot) -> list[Topic]:
-    """Returns the topics that may depend on one machine. The collector looks up more about them."""
+    """Returns the topics that have several replicas of a partition on one machine.
+
+    The collector fetches more details about these topics.
+    """
     machines = find_machines(list_hosts(snapshot))
     if len(set(machines.values())) == len(machines):
         return []

@@ -86,9 +86,9 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _has_note(key: RefusalKey) -> bool:
-    """Whether even a single refusal of this kind is reported as a note.
+    """Whether even a single refusal of this kind is reported as a note: an ACL denial, or a rejected group member.
 
-    A fenced static member is not: that happens whenever its successor starts before it stops.
+    A fenced static member is the exception, because fencing is normal when its successor starts before it stops.
     """
     return key.kind is RefusalKind.DENIAL or find_member_cause(key) not in (None, MemberCause.INSTANCE_ID_FENCED)
 
@@ -110,7 +110,10 @@ def _describe_crashes(broker: Broker, row: Refusal) -> Finding:
 def describe_refusals(
     rows: Iterable[Refusal], command: CommandFormatter, *, has_client_folders: bool = False
 ) -> Iterator[Finding]:
-    """Yields one finding for each kind and user, group or transactional id. Crashes are left out."""
+    """Yields findings for the refused requests, grouped by kind of refusal and by user, group or transactional id.
+
+    Rows that report a crash are skipped.
+    """
     related: dict[tuple[RefusalKind, str, bool], list[Refusal]] = {}
     for each in rows:
         key = each.key

@@ -24,7 +24,10 @@ from protocol.ids import TopicPartition
 
 
 class Case(NamedTuple):
-    """The input of a safeguard's remedy. If a finding covers several subjects, the remedy is written for the first."""
+    """The facts from which the remedy for a data safeguard is written.
+
+    If a finding covers several subjects, such as partitions, `subject` is the first of them.
+    """
 
     snapshot: Snapshot
     broker: int
@@ -146,7 +149,7 @@ def _recover_records(case: Case) -> str:
 
 
 def _keep_one_history(case: Case) -> str:
-    """Returns the remedy for replicas that a repair found to differ, before a comparison has shown which ones."""
+    """Returns the remedy for replicas that a repair found to differ, while it is unknown which ones they are."""
     return join_steps(
         advise("compare the replicas", case.command("cluster", "scrub")),
         advise(

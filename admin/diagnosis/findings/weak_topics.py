@@ -1,7 +1,8 @@
 """Finds topics in a `barnabas init` cluster that are less durable than its defaults, unless they were accepted.
 
-Each topic has its own finding, so that the watcher reports a new one while others remain. If the nodes differ, the
-weakest default counts: nodes that join have the defaults for three, which are promised only after `cluster grow`.
+Each topic has its own finding, so that the watcher reports a new one while others remain. If the nodes have different
+defaults, the weakest counts. A node that joins already defaults to three replicas, but topics are not expected to have
+three until `cluster grow` has run.
 """
 
 from __future__ import annotations
@@ -69,7 +70,10 @@ def _read_numbers(snapshot: Snapshot, key: str) -> list[int]:
 
 
 def _find_missing_minimum(snapshot: Snapshot, defaults: _Defaults) -> Iterator[Finding]:
-    """Reports a grown cluster with no minimum replication factor, as older releases left it. An explicit 1 is fine."""
+    """Reports a cluster of three or more replicas in which barnabas.topic.min.replicas is not set.
+
+    Older releases did not set it. An explicit value of 1 is not reported.
+    """
     if defaults.replicas >= _GROWN_REPLICAS and any(MIN_REPLICAS in each.default_keys for each in snapshot.brokers):
         yield Finding(
             kinds.MIN_REPLICAS_UNSET,
