@@ -64,7 +64,7 @@ class LaunchSpec(msgspec.Struct):
     advertised: list[tuple[str, int]] = []
     """The address that the node advertises for the listener which `client` uses."""
     client_addresses: list[tuple[str, int]] = []
-    """The advertised addresses of all listeners with `client`'s security protocol, best for users first."""
+    """The advertised addresses of all listeners with the same security protocol as `client`, preferred first."""
     is_generated: bool = False
     """Whether `barnabas init` or `join` has set up the node."""
 
@@ -182,7 +182,7 @@ def wait_for_end(
 ) -> None:
     """Returns when the node is gone, a key store is renewed, or no service has been needed for `quiet_s`.
 
-    A process that was started only for a health check ends as soon as one has passed.
+    A process that was started only for a health check ends as soon as that check has succeeded.
     """
     needed_s, request_count = clock(), 0
     while clock() - needed_s < quiet_s:

@@ -39,7 +39,8 @@ def unused_settings(
 ) -> list[str]:
     """Returns the keys in `properties` that have no effect.
 
-    `own` are the service's own keys. One that ends with a dot is a prefix.
+    `own` has the keys that the service itself reads. A key in it that ends with a dot stands for all keys with that
+    prefix.
     """
     used = {*own, *_OF_HTTP, *(_OF_HTTPS if has_https else ()), *(() if is_on_node else OF_COMMAND)}
     used |= {api.client + key for key in _client_keys(api, properties, has_logins)}

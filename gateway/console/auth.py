@@ -14,7 +14,7 @@ from gateway.console.user_context import UserContext
 from gateway.http.logins import BEARER, WITH_PASSWORD, AuthenticatedUser, Credentials, Logins, Password
 
 CONTEXTS_MAX: Final = 100
-"""The most logins whose poller and findings are cached. An evicted login gets new ones when it returns."""
+"""The most logins whose `UserContext` is cached. An evicted login gets a new context at its next request."""
 
 
 class Authenticator(Protocol):

@@ -22,9 +22,10 @@ class TopicRow(NamedTuple):
     replicas: int
     records: int | None
     size: int | None
-    """The topic's size in bytes. Like `records`, it is None unless the brokers report it for all partitions.
+    """The topic's size in bytes, or None unless the brokers report it for all partitions.
 
-    `records` is an upper bound: it counts offsets, including those of compacted records and transaction markers.
+    Likewise, `records` is None unless it is known for all partitions. That field counts offsets, so it includes
+    transaction markers and records removed by compaction.
     """
     records_per_s: float
     trouble: str
@@ -73,8 +74,11 @@ class ClusterView:
         return len(groups) == len(self.sample.states) and all(each.lag_is_whole for each in groups)
 
     def count_nodes(self, checked: NodeStates) -> NodeStates:
-        """Returns the nodes that are up and down. A poll sees only unfenced brokers and the holders of replicas, so
-        dedicated controllers and other fenced brokers come from `checked`, the last result of `doctor`."""
+        """Returns the nodes that are up and down.
+
+        A poll knows only the brokers that are unfenced or hold replicas. The states of all other nodes, such as
+        dedicated controllers, come from `checked`, the last result of `doctor`.
+        """
         listed = {each.id for each in self.snapshot.brokers}
         brokers = listed | list_replica_holders(self.snapshot)
         up = listed - self.sample.silent.keys() | checked.up - brokers

@@ -45,8 +45,11 @@ def coloured(text: str) -> Markup:
 
 
 def foldable(text: str, folded_field: str | None = None) -> Markup:
-    """Highlights JSON that is indented by two spaces, and lets its inner objects and arrays fold. The markup adds no
-    text, so a copy is still the whole document. `folded_field` is one at the top level that starts folded."""
+    """Highlights JSON that is indented by two spaces, and lets its inner objects and arrays fold.
+
+    The markup adds no text, so copying it gives the original JSON. `folded_field` names a top-level field that is
+    initially folded.
+    """
     lines, folds = [], 0
     has_fold: list[bool] = []
     for plain, line in zip(text.split("\n"), str(coloured(text)).split("\n"), strict=True):

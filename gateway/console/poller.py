@@ -51,7 +51,7 @@ class ClusterPoller:
         self._last_request_s = 0.0
         self._is_polling = False
         self._is_old = threading.Event()
-        """Set to start the next poll at once."""
+        """An event that marks the last poll as outdated. Setting it starts the next poll at once."""
 
     def cluster(self) -> ClusterView:
         """Returns the last poll's result, waiting for the first. Raises ClientError if the cluster does not respond."""

@@ -15,8 +15,8 @@ from client.addresses import Address
 def choose_viewer_address(advertised: Sequence[Address], host_header: str) -> Address:
     """Returns the advertised address that is most likely to work on the machine of the browser.
 
-    The browser has reached this node by the name in its Host header, so a listener with that name works there too.
-    Otherwise, a loopback address suits only a browser that has used one. Ties keep the order of `advertised`.
+    The browser reached this node by the name in its Host header, so an advertised address with that name is preferred.
+    A loopback address is preferred only if the browser also used loopback. Ties keep the order of `advertised`.
     """
     try:
         host = urlsplit(f"//{host_header}").hostname or ""

@@ -1,7 +1,7 @@
-"""Requires an access key for the console, where it would otherwise give visitors more access than they have.
+"""Protects the console with an access key, if the console would give visitors access that they otherwise lack.
 
-That is the case if the gateway has its own Kafka credentials, or listens beyond this machine. The key is in the URL
-that is printed at startup, and afterwards in a cookie.
+That is the case if the gateway has its own Kafka credentials, or accepts connections from other machines. The key is
+part of the URL that is printed at startup. After the first visit, a cookie takes its place.
 """
 
 from __future__ import annotations
@@ -42,8 +42,10 @@ class AccessKeyMiddleware:
         await response(scope, receive, send)
 
     def _session(self) -> str:
-        """Returns the cookie's value. It is not the key itself, because other programs on this host receive the cookie
-        too."""
+        """Returns the value of the access cookie, which is a hash of the key.
+
+        The cookie does not hold the key itself, because browsers also send it to servers on other ports of this host.
+        """
         return sha256(f"session {self._key}".encode()).hexdigest()
 
 

@@ -46,8 +46,8 @@ class ClientPool:
     def lend_without_limit(self, *, is_for_writing: bool = False) -> Iterator[Client]:
         """Lends a client without waiting for a free slot, for callers that limit their concurrency themselves.
 
-        Throttled clients are lent only to writes, which get them first, so that writes obey the quota and delay nothing
-        else.
+        A client that a broker has throttled is lent only for writing, and is preferred for that. So writes cannot evade
+        their quota, and the throttling delays no other request.
         """
         since, client = self._take(is_for_writing)
         is_usable = False

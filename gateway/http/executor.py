@@ -1,6 +1,7 @@
 """Runs blocking work on threads, so that one slow user, topic or subject cannot take them all.
 
-Each key has a limit of concurrent work. Further work with that key waits on the event loop, without a thread.
+Each piece of work has a key, such as a topic name, and only a limited number with the same key run at once. The rest
+waits on the event loop, without a thread.
 """
 
 from __future__ import annotations

@@ -101,8 +101,8 @@ class ApiGuard:
     ) -> None:
         """Wraps an API with checks of the Host and Origin headers.
 
-        With `names`, the Host must be this server's. `origins` are the sites that may use the API, or `*`. They may use
-        these `methods` and `headers`, by default all. The three are comma-separated lists.
+        Unless `names` is None, the Host header must name this server. `origins`, `methods` and `headers` are
+        comma-separated lists of what CORS allows. `origins` may be `*`, and an empty `methods` or `headers` allows all.
         """
         self._names = None if names is None else frozenset(name.lower() for name in names)
         self._origins = [each.rstrip("/") for each in _listed(origins)]

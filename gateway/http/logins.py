@@ -69,7 +69,7 @@ class AuthenticatedUser(NamedTuple):
 
 
 class _Login(NamedTuple):
-    """A `Login` that never blocks."""
+    """A `Login` for credentials that are already known, and so is always ready."""
 
     client: NewClient
     is_ready: bool = True

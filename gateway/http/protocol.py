@@ -2,7 +2,7 @@
 
 uvicorn's version limits neither the size of headers nor the time until they are complete. And it drops the body of a
 request that offers an upgrade, as Java's HttpClient does for HTTP/2 by default. uvicorn's other protocol, on h11, is no
-alternative: it costs a REST write half as much CPU time again.
+alternative, because a REST write takes about 50% more CPU time with it.
 """
 
 from __future__ import annotations

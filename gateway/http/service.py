@@ -48,7 +48,8 @@ class LazyService:
     def __init__(self, make: Callable[[], Service], on_health_check: Callable[[bool], None] | None = None) -> None:
         """Wraps a service that `make` creates on first use. `make` raises ClientError for invalid settings.
 
-        `on_health_check` gets the result of each health check, which then does not count as a request.
+        If `on_health_check` is given, it is called with the result of each health check, and health checks do not count
+        as requests.
         """
         self._on_health_check = on_health_check
         self.is_healthy: bool | None = None

@@ -20,7 +20,8 @@ class HealthCheck:
     async def answer(self, request: Request) -> object:
         """Handles a health check request.
 
-        A rejected login gets its 401 only from a healthy registry, so that an outdated password hides no failure.
+        If the login is rejected, the health is still checked, and a failure is returned instead of the 401. So a
+        monitor with an outdated password still sees failures.
         """
         try:
             if self._authenticator is not None:

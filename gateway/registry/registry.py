@@ -167,10 +167,10 @@ class Registry:
         return await self._change(row, request, body, user) if known is None else known
 
     def _prepare(self, row: Route, call: Call) -> Any:
-        """Returns the response if a request needs no change, otherwise None.
+        """Returns the response if a request needs no change, and otherwise None.
 
-        In that case the leader also does a dry run. That caches the parsed schemas and their comparisons, so that they
-        do not hold up the writer.
+        If a change is needed, the leader also does a dry run of it. That caches the parsed schemas and their
+        comparisons, so the writer thread does not have to compute them.
         """
         assert row.shortcut is not None
         known = row.shortcut(call)
@@ -249,7 +249,7 @@ class Registry:
         return NO_CONTENT if answer is None else answer
 
     def _repair_soon(self) -> None:
-        """Lets the leader undo rejected records now. If that fails, its next change does it."""
+        """Makes the leader overwrite invalid records in the topic now. If that fails, its next write does so."""
         with self._store.read_lock:
             has_repairs = bool(self._store.state.repairs())
         if has_repairs and self._election.is_leader():

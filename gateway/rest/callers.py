@@ -52,7 +52,7 @@ class _Kept(NamedTuple):
 
 
 class _Executors(NamedTuple):
-    """The thread pools for cluster and registry work, separate so that requests without schemas never wait for it."""
+    """Separate thread pools for cluster and registry work, so that a slow registry delays no other requests."""
 
     cluster: KeyedExecutor
     registry: KeyedExecutor
@@ -81,13 +81,19 @@ class Caller:
         return normalize if part == "key" and self._settings.normalizes_keys else compact
 
     async def run(self, key: Hashable, work: Callable[[], T], *, uses_registry: bool = False) -> T:
-        """Runs blocking work. It waits only for the caller's other work with this key. Raises BusyError."""
+        """Runs blocking work on a thread.
+
+        Raises BusyError if it waits too long for the caller's other work with `key`.
+        """
         executor = self._executors.registry if uses_registry else self._executors.cluster
         return await executor.run(key, work, self.owner)
 
     @contextmanager
     def client(self, *, is_for_writing: bool = False) -> Iterator[Client]:
-        """Lends a client with the caller's login, to work that an executor has admitted."""
+        """Lends a client with the caller's login.
+
+        The pool sets no limit here, so call it only from work in an executor.
+        """
         with self.user.clients.lend_without_limit(is_for_writing=is_for_writing) as client:
             try:
                 yield client

@@ -1,4 +1,7 @@
-"""The embedded formats: how a key or a value of a record is written in JSON. Pure but for the registry."""
+"""The embedded formats: how a key or a value of a record is written in JSON.
+
+Pure, except for schema registry lookups.
+"""
 
 from __future__ import annotations
 
@@ -73,9 +76,10 @@ def compact(data: bytes | msgspec.Raw) -> bytes:
 
 
 def normalize(data: msgspec.Raw) -> bytes:
-    """Returns compact JSON with one spelling for each string and each fraction. Raises SerializationError.
+    """Returns compact JSON in which equal strings and equal decimal numbers are written identically.
 
-    Members keep their order, as in Confluent's proxy and in serializers. Sorted keys would differ from theirs."""
+    Object members keep their order, as they do in Confluent's proxy and in serializers. Raises SerializationError.
+    """
     try:
         return msgspec.json.encode(_NORMALIZING.decode(data))
     except ArithmeticError:

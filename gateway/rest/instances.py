@@ -1,10 +1,10 @@
-"""The consumers that live in the proxy. Each does its requests in turn, and keeps its place in its group between them.
+"""The proxy's consumer instances. Each handles one request at a time, and stays in its group between requests.
 
 A consumer borrows a thread only for a job, a heartbeat or a rebalance, and not while a request waits for records. One
-timer serves them all.
+timer schedules the heartbeats of all consumers.
 
 An instance belongs to the user that created it: names are per user, so nobody else can find it. It ends when it is
-deleted, when no request has named it for `consumer.instance.timeout.ms`, or with the process.
+deleted, when it has had no request for `consumer.instance.timeout.ms`, or with the process.
 
 A rebalance takes a thread for each member, and each member fetches its topics' metadata itself, so one group of 1,000
 members on 1,000 partitions overloads a proxy.
@@ -37,7 +37,7 @@ JOBS_MAX: Final = 100
 JOB_S: Final = 60.0
 """How long a request waits for its consumer. A rebalance may wait 45 s for a dead member."""
 JOINING_S: Final = 5.0
-"""How long a request waits beyond its timeout while the consumer joins. Kafka delays a new group by 3 s."""
+"""The extra time that a request may wait while its consumer joins the group. Kafka delays a new group by 3 s."""
 CLOSE_S: Final = 3.0
 TICK_S: Final = 0.05
 
@@ -92,8 +92,10 @@ class Instance:
         return not was_running
 
     def touch(self, settings: Settings) -> None:
-        """Resets the idle timeout, and adopts the request's login for new connections, as the first token may
-        expire."""
+        """Resets the idle timeout, and makes new connections use the credentials of the current request.
+
+        The token with which the instance was created may expire.
+        """
         self._used_s = time.monotonic()
         self.consumer.adopt(settings)
 
@@ -131,7 +133,7 @@ class Instance:
         return changed
 
     def end(self) -> None:
-        """Has the consumer finish the waiting jobs, commit if it does so automatically, and leave its group."""
+        """Tells the consumer to finish its queued jobs, commit offsets if auto-commit is on, and leave its group."""
         with self._lock:
             self.is_ending = True
         self._wake()
@@ -193,7 +195,7 @@ class Instances:
         self._settings = settings
         self._named: dict[InstanceKey, Instance] = {}
         self._alive: dict[object, tuple[InstanceKey, Instance]] = {}
-        """All instances that have not finished closing, including those whose name is already free again."""
+        """All instances, including deleted ones that are still closing. Their names may already be in use again."""
         self._lock = threading.Lock()
         self._workers = Workers("rest-consumer")
         self._has_timer = False

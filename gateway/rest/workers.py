@@ -1,4 +1,4 @@
-"""A thread pool that the proxy's consumers share. It has only as many threads as are blocked at a time."""
+"""A thread pool that the proxy's consumers share. It starts threads only when the existing ones are blocked."""
 
 from __future__ import annotations
 
@@ -32,8 +32,11 @@ class Workers:
             self._add_worker()
 
     def submit_background(self, works: list[Callable[[], None]]) -> None:
-        """Queues work that is usually short for one thread. Call it periodically, also with an empty list: it doubles
-        the working threads while work is overdue."""
+        """Queues short background tasks, which one thread can normally handle.
+
+        Call this periodically, even with an empty list. While tasks are overdue, each call doubles the number of
+        working threads.
+        """
         now_s = time.monotonic()
         with self._lock:
             self._waiting.extend((now_s, work) for work in works)

@@ -20,7 +20,7 @@ LIST: Final = "/access/acls"
 
 
 def choices(context: RequestContext) -> Mapping[str, Any]:
-    """Returns the kinds of resources, and each operation with the kinds that have it."""
+    """Returns the ACL form's choices: the resource types, and for each operation the types to which it applies."""
 
     def has(kind: ResourceType, word: str) -> bool:
         return kind in ROLES[word] if word in ROLES else word == "all" or OPERATION_WORDS[word] in OPERATIONS[kind]

@@ -24,7 +24,7 @@ _LONG_NUMBER: Final = re.compile(r"\d+(?:,\d{3})+")
 
 
 class Moment(NamedTuple):
-    """What is known about the brokers during one point of a chart."""
+    """One time interval of a chart, with the brokers that were down or have no data for it."""
 
     at_ms: int
     """The start of the point."""
@@ -34,7 +34,10 @@ class Moment(NamedTuple):
     down_brokers: tuple[int, ...] = ()
 
     def find_missing(self, values: Iterable[Value | None]) -> set[int]:
-        """Returns the brokers whose data is missing from these values. With no values, returns all missing brokers."""
+        """Returns the brokers whose data is missing from these values.
+
+        If all values are None, returns all brokers that have no data for this interval.
+        """
         if known := list(filter(None, values)):
             return {broker for each in known for broker in each.missing_brokers}
         return set(self.missing_brokers)
@@ -73,9 +76,12 @@ class Chart(NamedTuple):
     end_ms: int = 0
     step_ms: int = 0
     moments: str = "[]"
-    """JSON for the tooltip: each point's position, time, text, and its rank among the points of one pixel."""
+    """The tooltip data as JSON: each point's x position, time, text and priority.
+
+    If several points are near the pointer, the tooltip shows the one with the highest priority.
+    """
     caveat: str = ""
-    """Why the end of the line may be below the number above the chart."""
+    """A note that the chart's last point is incomplete, and so may be lower than the current value. Otherwise empty."""
     placeholder: str = ""
     """The text to show instead of a chart that has no values."""
 
@@ -149,9 +155,10 @@ def _find_runs(flags: Iterable[bool]) -> list[tuple[int, int]]:
 
 
 def _trace(spans: Sequence[tuple[float, float]], heights: Sequence[str | None], first: int, end: int) -> str:
-    """Returns an SVG path through the middles of the points `first` to `end`, extended to the edges at its ends.
+    """Returns the SVG path of a line through the points with indexes from `first` up to `end`.
 
-    The empty stroke at the end makes a single poll visible.
+    The line passes through the middle of each point's time span. Where a neighbouring point has no value, it extends to
+    the edge of the span. The path ends with a zero-length stroke, so that a single point is visible.
     """
     points = []
     for index in range(first, min(end, len(spans))):
@@ -221,7 +228,7 @@ def name_brokers(brokers: Iterable[int]) -> str:
 
 
 def ceiling(value: float) -> int:
-    """Returns the top of an axis: the next round number above a value whose half is a whole number."""
+    """Returns the top of a y axis: the next round number above `value`. It is even, so the middle label is whole."""
     if value < _TOPS[0]:
         return 2 * int(value / 2 + 1)
     power: int = 10 ** (len(str(int(value))) - 2)

@@ -1,4 +1,4 @@
-"""Chooses the time that a page's charts show, so that the data fills them. Pure."""
+"""Chooses the time range that a page's charts show, so that the data fills their width. Pure."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from gateway.console.charts.drawing import Moment, Timeline
 def fit_timeline(series: ClusterSeries, lines: Collection[Series]) -> Timeline | None:
     """Returns the time span that a page's charts should show, or None if nothing was recorded by its end.
 
-    It leaves out the time before the history began. It also leaves out the time before any of `lines` began, such as
-    that before a topic was created, but only if all brokers were recording. An outage is never left out.
+    It leaves out the time before the history began. It also leaves out the time before the first value in `lines`, for
+    example before a topic was created, but only if all brokers were recording then. An outage is never left out.
     """
     facts = series.list_recorded(), series.list_missing_brokers(), series.list_down_brokers()
     moments = [Moment(*each) for each in zip(series.times_ms, *facts, strict=True)]

@@ -14,7 +14,11 @@ POINTS_MAX: Final = 160
 
 
 class Figures(NamedTuple):
-    """A compact map from names to numbers. Samples with the same names share `places`, so a value takes four bytes."""
+    """A compact map from names to numbers, for one poll.
+
+    `places` maps each name to its index in `values`. Polls with the same names share one `places`, so each value takes
+    only four bytes.
+    """
 
     places: Mapping[str, int]
     values: Sequence[float]

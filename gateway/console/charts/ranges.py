@@ -11,7 +11,7 @@ from protocol.extensions.series_call import MINUTES, POINTS_KEPT, QUARTERS
 class TimeRange(NamedTuple):
     resolution: int
     points: int
-    """The number of points to read, up to the newest."""
+    """How many of the newest points to read."""
     window_ms: tuple[int, int] | None = None
     """The start and end time that the user has zoomed to, if any."""
 
@@ -20,7 +20,7 @@ class HistoryExtent(NamedTuple):
     """How far back the brokers' time series go, and where they end."""
 
     samples: int
-    """The age of the oldest point, in samples."""
+    """The age of the oldest recorded point, as a number of sampling intervals."""
     end_ms: int
     interval_ms: int
 
@@ -38,9 +38,10 @@ _WINDOW: Final = re.compile(r"([0-9]{1,14})-([0-9]{1,14})")
 
 
 def choose_range(text: str, extent: HistoryExtent | None, *, has_live: bool) -> tuple[str, TimeRange | None]:
-    """Parses the URL's `range` parameter into a range name and the points to read, which are None for live.
+    """Parses the URL's `range` parameter. Returns the range's name and its `TimeRange`, which is None for live charts.
 
-    The default is a day, or less while the cluster is new. A range is read by the minute if those points cover it.
+    The default is a day, or less for a new cluster. If the per-minute points cover the whole history, they are used
+    even for a week.
     """
     if extent is None or (has_live and text == LIVE):
         return LIVE, None

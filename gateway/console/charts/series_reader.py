@@ -1,4 +1,4 @@
-"""Asks the brokers for their time series, and keeps one user's charts until the brokers' next sample."""
+"""Fetches the brokers' time series for one user's charts, and caches the result until the brokers' next sample."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Decides whether a group's lag has grown or shrunk over the last minutes. Pure.
 
-The lag of a healthy group rises between its commits and falls with each. So the beginning and the end of the window
-must not overlap.
+The lag of a healthy group rises between commits, and drops at each commit. So a trend is reported only if all lag
+values at the end of the window are above, or all are below, those at its beginning.
 """
 
 from __future__ import annotations

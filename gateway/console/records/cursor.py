@@ -25,7 +25,10 @@ class Direction(Enum):
 
 
 class Span(NamedTuple):
-    """The unread range of a partition: from `at` to `limit`, which is the smaller one when reading backwards."""
+    """The unread offsets of a partition, from the position `at` to `limit`.
+
+    When reading backwards, `limit` is lower.
+    """
 
     at: int
     limit: int

@@ -1,6 +1,6 @@
-"""Finds the content in the envelopes of Kafka Connect, Debezium and CloudEvents, for a row of a list. Pure.
+"""Extracts the payload from Kafka Connect, Debezium and CloudEvents envelopes, for the list of records. Pure.
 
-The content is a slice of the record, so numbers keep all their digits.
+The payload is cut out of the record's bytes and not encoded again, so numbers keep all their digits.
 """
 
 from __future__ import annotations
@@ -71,7 +71,10 @@ def _is_connect(fields: Mapping[str, msgspec.Raw]) -> bool:
 
 
 def _is_debezium(fields: Mapping[str, msgspec.Raw]) -> bool:
-    """Whether JSON fields look like a Debezium event. `source` counts too, as some converters omit null rows."""
+    """Whether JSON fields look like a Debezium event: they have `before` and `after`, or a Debezium `source`.
+
+    `source` is enough, because some converters omit `before` or `after` when it is null.
+    """
     has_rows = fields.keys() >= {"before", "after"}
     return has_rows or not _read_object(bytes(fields.get("source", b""))).keys().isdisjoint(("connector", "table"))
 

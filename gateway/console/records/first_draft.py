@@ -1,4 +1,7 @@
-"""Fills an empty *Produce* form with the topic's schemas and examples, so that no one writes text into Avro."""
+"""Prefills the *Produce* form with the topic's schemas and example values.
+
+This keeps users from accidentally writing plain text to a topic that uses a schema.
+"""
 
 from __future__ import annotations
 

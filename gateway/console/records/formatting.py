@@ -63,7 +63,10 @@ class RecordFormatter:
 
 
 def menu(part: str, chosen: str) -> list[tuple[str, str]]:
-    """Returns the names and titles of the formats that suit `key`, `value` or `header`, and the chosen one."""
+    """Returns the (name, title) pairs of the format menu for a `key`, `value` or `header`.
+
+    It always includes `chosen`.
+    """
     titles = {"": "Automatic"}
     for name, each in formats.FORMATS.items():
         if part == "key" or not (each.is_windowed or (each.needs_key and part == "header")):

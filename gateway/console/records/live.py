@@ -1,6 +1,7 @@
 """Advances the cursor of the live view to the current ends of a topic's partitions.
 
-If more than 500 records arrive at once, Live shows the newest and counts the others. With a search it skips nothing.
+If more than 500 records arrive at once, the live view shows the newest and says how many it skipped. During a search,
+it skips nothing.
 """
 
 from __future__ import annotations
@@ -20,9 +21,10 @@ NOT_STARTED: Final = Span(10**18 - 1, 10**18 - 1)
 def follow_ends(
     client: Client, topic: str, spans: Mapping[int, Span], partitions: Collection[int]
 ) -> tuple[dict[int, Span], list[int]]:
-    """Returns the unread ranges of `partitions`, and the partitions whose log was truncated below their position.
+    """Extends each partition's unread range to the current end of its log. A new partition is read from its start.
 
-    A new partition is read from its start."""
+    Returns the new ranges, and the partitions whose log was truncated to below the read position.
+    """
     wanted = [TopicPartition(topic, number) for number in partitions]
     starts = offsets_at(client, [each for each in wanted if each.partition not in spans], EARLIEST)
     followed, truncated = {}, []
@@ -36,7 +38,10 @@ def follow_ends(
 
 
 def keep_newest(spans: Mapping[int, Span], count: int) -> dict[int, Span]:
-    """Shortens ranges to their newest `count` offsets in total. Short ranges stay whole; long ones share the rest."""
+    """Shortens the ranges so that together they have at most `count` offsets, keeping the newest offsets of each.
+
+    Each range gets an equal share of `count`. What a short range does not use goes to the longer ones.
+    """
     kept = {}
     by_length = sorted(spans.items(), key=lambda item: item[1].limit - item[1].at)
     for place, (number, (at, limit)) in enumerate(by_length):

@@ -1,8 +1,8 @@
 """Merges the scanned ranges of partitions into one list, ordered by timestamp. Pure.
 
-A row waits until every other partition has been scanned up to its time, so a quiet partition cannot overtake a busy
-one. Within a partition, rows stay in offset order even if their timestamps do not, so that the next page begins where
-this one ends.
+A record is listed only after every other partition has been scanned up to its timestamp. Otherwise later records of a
+quiet partition could appear before earlier records of a busy one. Within a partition, rows stay in offset order even if
+their timestamps do not, so that the next page begins where this one ends.
 """
 
 from __future__ import annotations
@@ -67,7 +67,10 @@ class Merger:
         return spans
 
     def _head(self, number: int) -> tuple[float, bool, int, int] | None:
-        """Returns the sort key of a partition's next row, or of the earliest place where that row could belong."""
+        """Returns the sort key of a partition's next row, or None if the partition is finished.
+
+        If that row has not been found yet, the key is the earliest that it could have.
+        """
         sign = -1 if self._is_backwards else 1
         if rows := self._waiting[number]:
             return sign * rows[0].timestamp, False, sign * number, number

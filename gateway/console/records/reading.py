@@ -79,9 +79,10 @@ def begin(
     time_ms: int | None = None,
     until_ms: int | None = None,
 ) -> Cursor:
-    """Returns the initial cursor: at an offset, at a time, or at the end where the direction starts.
+    """Returns the cursor for the first page of records.
 
-    With `until_ms`, it can cover later records too, which the search leaves out.
+    The range starts at `offset`, at `time_ms`, or else at the start of the log. A live view starts at the end. With
+    `until_ms`, the range may still include some later records, which the search then filters out.
     """
     wanted = [TopicPartition(topic.name, number) for number in topic.readable]
     ends = offsets_at(client, wanted, LATEST) if until_ms is None else find_ends(client, wanted, until_ms)

@@ -27,7 +27,7 @@ class ScanResult(NamedTuple):
     rows: list[Row]
     """The matching records, in the order in which they were read."""
     next_offset: int
-    """The position after the scanned offsets. Backwards, it is the lowest of them."""
+    """The offset at which the next scan continues. When reading backwards, this is the lowest offset scanned."""
     timestamp: int | None = None
     """The time that the scan has reached, if it saw any batch. Unread records lie beyond it."""
     log_start: int = 0

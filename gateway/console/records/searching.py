@@ -80,7 +80,8 @@ class Search(NamedTuple):
 def _may_have_schemas(payload: bytes, records: Sequence[RawRecord]) -> bool:
     """Whether any record may name a schema, by a header or by the magic byte.
 
-    That byte is zero, so only the smallest key and value need checking.
+    The magic byte is zero, so data that begins with it sorts first. It is therefore enough to check the smallest key
+    and value.
     """
     smallest = (min(filter(None, map(_COLUMNS[part], records)), default=b"") for part in ("value", "key"))
     return any(each.startswith(MAGIC) for each in smallest) or _HEADER_SUFFIX in payload

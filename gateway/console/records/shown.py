@@ -80,9 +80,9 @@ def row_of(partition: int, record: Record, columns: Sequence[Path] = (), *, is_t
 
 
 def _show_content(data: bytes | None) -> Preview:
-    """Previews a value by the content of its envelope, since envelopes all begin alike.
+    """Returns the preview of a value. For an envelope, such as Debezium's, it shows the payload.
 
-    A chosen format overrides it.
+    Otherwise all rows would begin with the same text. If the user has chosen a format, the whole value is previewed.
     """
     whole = shown(data, CUT)
     if not data or whole.kind != "text" or whole.format:

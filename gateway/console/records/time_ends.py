@@ -1,7 +1,8 @@
-"""Finds the offsets at which a list of records with an end time can stop reading.
+"""Finds the offsets at which reading can stop, for a list of records that is limited by an end time.
 
-A broker names the first offset with a later time. But producers choose their timestamps, and a transaction marker has
-the time of its commit. So the end moves on, in growing steps, until a sample has only later records.
+ListOffsets gives the first offset at or after that time, but earlier timestamps may still follow it. Producers choose
+their timestamps, and a transaction marker has the time of its commit. So the end offset is moved forward in growing
+steps, until a sample of the records there has only later timestamps.
 """
 
 from __future__ import annotations

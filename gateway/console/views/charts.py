@@ -14,7 +14,7 @@ from gateway.console.charts.table import Metric
 from gateway.console.request_context import RequestContext
 
 VERSION_HEADER: Final = "x-charts-version"
-"""The header in which a refreshing page names the charts it has, so that large unchanged ones are not resent."""
+"""The request header in which a refreshing page sends the version of its charts, so unchanged ones are not resent."""
 
 
 class ChartPanel(NamedTuple):

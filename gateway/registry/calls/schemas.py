@@ -109,8 +109,9 @@ def delete_context(call: Call) -> Outcome[Response]:
 def associations(call: Call) -> list[dict[str, Any]]:
     """Lists the associations between subjects and resources such as topics.
 
-    Serializers ask this first, and use the subject `{topic}-value` if there is none. This registry never creates
-    associations, because version 7 of Confluent's registry stops at their records.
+    Serializers call this first, and use the subject `{topic}-value` if the topic has no association. This registry
+    never creates associations, because version 7 of Confluent's registry stops reading the topic when it meets an
+    association record.
     """
     request = call.request
     wanted = {name: [value] for name, value in request.names.items() if name.startswith("resource") and value != "-"}

@@ -73,7 +73,8 @@ def register(call: Call) -> Outcome[dict[str, Any]]:
 def _receipt(call: Call, schema_request: drafts.RegisterSchemaRequest, stored: Version) -> dict[str, Any]:
     """Builds the response to a registration: the id, or the full version if the client accepts or needs that.
 
-    A client must learn of rules that it did not send, because it has to run them.
+    It needs the full version if the stored metadata or rules differ from those it sent, because the client has to run
+    the rules.
     """
     if call.takes_new_fields or (stored.metadata, stored.rule_set) != (
         schema_request.metadata,

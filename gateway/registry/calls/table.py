@@ -12,7 +12,10 @@ from gateway.registry.calls.call import Call
 
 class ExecutionMode(Enum):
     LASTING = auto()
-    """A call whose response never changes, so a follower catches up only if the schema is not found."""
+    """A call whose successful response never changes, such as a lookup by id.
+
+    A follower answers from its current state, and catches up with the topic only if the schema is not found.
+    """
     QUICK = auto()
     """A fast lookup, which runs on the event loop."""
     PARSING = auto()
@@ -27,7 +30,10 @@ class Route(NamedTuple):
     mode: ExecutionMode
     answer: Callable[[Call], Any]
     shortcut: Callable[[Call], Any] | None = None
-    """A check that any registry runs before a change. It returns the response if no change is needed, else None."""
+    """A function that checks whether a change is needed at all. Followers run it too, before forwarding the request.
+
+    It returns the response if nothing has to change, and otherwise None.
+    """
 
 
 _VERSION: Final = "/subjects/{subject}/versions/{version}"

@@ -1,9 +1,11 @@
-"""Elects the one registry that writes, through a group. A thread joins and sends heartbeats.
+"""Elects the leader, the only registry that writes, through a Kafka group. A thread joins and sends heartbeats.
 
-The result is valid for one session after the last heartbeat, since the group may have gone on without this member then.
-A registry that finds no other in the group leads at once, while it joins. So its first write waits neither for
-`group.initial.rebalance.delay.ms` nor for a killed predecessor. Two that start together may both lead for that moment;
-the broker still takes their writes one after the other (see `topic.py`).
+The result expires one session timeout after the last successful heartbeat, because the group may have elected another
+leader by then.
+
+A registry that finds no other member in the group acts as leader at once, while it is still joining. So its first write
+waits neither for `group.initial.rebalance.delay.ms` nor for a killed predecessor's session to expire. Two registries
+that start together may both lead briefly. That is safe, because the broker serializes their writes (see `topic.py`).
 """
 
 from __future__ import annotations

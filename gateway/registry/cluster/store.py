@@ -1,7 +1,8 @@
 """Keeps the state in sync with the topic. One thread reads the topic, and nothing else changes the state.
 
-Two locks guard the state, and the reader takes both. The event loop takes `read_lock` for quick lookups. Threads that
-parse schemas take the other one, so the loop never waits for them. Only the writer keeps it during a parse.
+Two locks guard the state, and the reader thread takes both to change it. The event loop takes only `read_lock`, for
+quick lookups. Threads that parse schemas take only `_turn`, so the event loop never waits for them. They release
+`_turn` during each parse, except for the writer thread.
 """
 
 from __future__ import annotations
@@ -71,7 +72,7 @@ class Store:
 
     @contextmanager
     def shared(self) -> Iterator[State]:
-        """Locks the state, except while the thread parses or compares schemas."""
+        """Locks the state for a `with` block, but releases the lock while this thread parses or compares schemas."""
         with self._turn, self.state.parser.releasing(self._turn):
             yield self.state
 

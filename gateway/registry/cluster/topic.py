@@ -1,8 +1,9 @@
-"""The one partition of `_schemas`: it is created, checked, read and written here.
+"""Creates, checks, reads and writes the single partition of the `_schemas` topic.
 
-All registries of Barnabas write as one idempotent producer. A batch carries the sequence that follows the last one its
-writer has read. So the broker appends it only if no other registry has written since: a compare-and-set. The broker
-refuses a late batch, or treats it as a duplicate. A deposed leader cannot write, however long it paused.
+All Barnabas registries share one idempotent producer id. Each batch gets the sequence number that follows the last one
+that its writer has read from the topic. So the broker appends it only if no other registry has written since: a
+compare-and-set. The broker refuses a late batch, or treats it as a duplicate. A deposed leader cannot write, however
+long it paused.
 """
 
 from __future__ import annotations
@@ -128,7 +129,8 @@ class SchemasTopic:
     def append(self, changes: Sequence[TopicRecord], sequence: int) -> int | None:
         """Appends records with a sequence number, and returns the batch's offset; None if the sequence is rejected.
 
-        If another registry has already used this sequence, the offset is that of its batch. Retrying is harmless.
+        If another registry has already used this sequence number, the broker may treat the batch as a duplicate, and
+        return the offset of the other registry's batch. Retrying is harmless.
         """
         now_ms = time.time_ns() // 1_000_000
         records = [Record(place, now_ms, key, value) for place, (key, value) in enumerate(changes)]
@@ -212,7 +214,10 @@ class SchemasTopic:
             self._require_syncs(resource)
 
     def _require_syncs(self, resource: Resource) -> None:
-        """Sets flush.messages=1 on the topic, or logs a warning. Nodes sync it by default only under its usual name."""
+        """Sets flush.messages=1 on the schemas topic, or logs a warning if that is rejected.
+
+        This is needed only for a topic with a custom name. Barnabas nodes sync `_schemas` to disk by default.
+        """
         try:
             alter_configs(self._client, resource, {_FLUSH: "1"})
         except RefusedError as error:

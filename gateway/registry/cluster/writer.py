@@ -1,12 +1,14 @@
-"""Turns a decision into records of the topic. It serves one thread, so a registry writes one change at a time.
+"""Writes changes of the registry to its topic. It runs on one thread, so a registry makes one change at a time.
 
-The writer reads the topic to its end, decides, appends, and reads its own records back before it responds. The broker
-refuses the batch if another registry of Barnabas has written meanwhile (see `topic.py`), and the writer decides again.
+The writer reads the topic to its end, computes the change from that state, and appends the records. It responds once it
+has read them back. If another Barnabas registry has written meanwhile, the broker rejects the batch (see `topic.py`),
+and the writer starts over.
 
-Confluent's registry and Karapace write without that sequence, so their records can come between decision and batch. If
-they have taken the same id or the same key, theirs count: the writer restores them, and decides again.
+Confluent's registry and Karapace do not take part in that check, so their records can land just before our batch. If
+they use the same schema id or record key, their records win: the writer writes them again, and starts over.
 
-A permanent deletion also writes the highest ids, in a `NOOP` record that those two ignore.
+A permanent deletion also stores the highest schema ids, in a `NOOP` record that Confluent's registry and Karapace
+ignore.
 """
 
 from __future__ import annotations
@@ -85,7 +87,10 @@ class Writer:
         seen: list[Record],
         until_s: float,
     ) -> bool:
-        """Returns whether a batch is still valid although other records came before it. If not, restores those."""
+        """Returns whether `batch` is still valid after another writer's records (`between`) landed just before it.
+
+        If the batch has overwritten any of those records, they are written again.
+        """
         covered = [
             TopicRecord(key, between[key]) for key, value in batch if between.get(key, value) != value and key != _NOOP
         ]

@@ -21,7 +21,7 @@ IMPORT: Final = "IMPORT"
 FORWARD: Final = "FORWARD"
 MODES: Final = (READWRITE, "READONLY", READONLY_OVERRIDE, IMPORT, FORWARD)
 _ALWAYS_SET: Final = ("", ABOVE_CONTEXTS)
-"""The scopes that always have settings: the registry's defaults, until others are set."""
+"""The scopes that always have settings and a mode. The registry's defaults apply to them until others are set."""
 
 
 def level_named(text: str) -> str:
@@ -86,7 +86,10 @@ def set_mode(state: State, scope: str, text: str, is_forced: bool) -> Outcome[st
 
 
 def _clear_records(state: State, scope: str) -> list[TopicRecord]:
-    """Returns tombstones for a scope's soft-deleted versions before an import. Karapace would ignore CLEAR_SUBJECT."""
+    """Returns tombstones for a scope's soft-deleted versions, to clear the scope before an import.
+
+    A CLEAR_SUBJECT record is not used, because Karapace would ignore it.
+    """
     versions = state.versions_in(scope)
     if not all(each.deleted for each in versions):
         raise ApiError(

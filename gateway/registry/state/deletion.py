@@ -1,6 +1,7 @@
 """Deletes versions, subjects and contexts.
 
-A soft deletion hides a version, and keeps its id readable. A permanent one must follow a soft one, and frees no id.
+A soft deletion hides a version, and keeps its id readable. A version can be deleted permanently only after a soft
+deletion, and its id is never reused.
 """
 
 from __future__ import annotations

@@ -54,7 +54,8 @@ class Draft:
     ) -> None:
         """Parses a request's schema. Raises ApiError.
 
-        With `is_new`, it gets the stricter checks, and cannot refer to deleted versions.
+        `is_new` is for a schema that is being registered. It is then validated more strictly, and may not refer to
+        deleted versions.
         """
         if request.is_empty:
             raise ApiError(INVALID_SCHEMA, "Empty schema")
@@ -80,7 +81,8 @@ class Draft:
     def inheriting(self) -> Version:
         """Returns the draft's version with inherited metadata and rules.
 
-        Without its own, it takes those of the latest version. The configured defaults and overrides are then applied.
+        If the draft has no metadata or no rules, it takes them from the subject's latest version. The configured
+        defaults and overrides are then applied.
         """
         own, config = self.version, self.config
         before = self._state.latest(own.subject) or own
@@ -104,7 +106,7 @@ class Draft:
                 yield stored
 
     def equals(self, version: Version) -> list[Version]:
-        """Returns one stored version for each id in the context that has exactly this content."""
+        """Returns the stored versions in this context with exactly the content of `version`, one per schema id."""
         context = context_of(version.subject)
         found = self._state.with_guid(version.guid())
         return [each for each in found if context_of(each.subject) == context and each.content == version.content]
@@ -118,7 +120,10 @@ class Draft:
         return prints.plain == plain or bool(prints.normalized and prints.normalized == self._normalized_digest)
 
     def _has_contract(self, stored: Version, version: Version) -> bool:
-        """Whether a stored version has the same metadata and rules. `confluent:version` counts only if requested."""
+        """Whether a stored version has the same metadata and rules.
+
+        If the request's metadata has `confluent:version`, that must also equal the stored version's number, or be 0.
+        """
         named = property_of(self.version.metadata, VERSION_PROPERTY)
         return (
             named in (None, "0", str(stored.version))

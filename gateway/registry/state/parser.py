@@ -1,7 +1,8 @@
 """Parses and compares schemas with their references when a call first needs that, and caches the results.
 
-Its caller holds the state's lock. Within `releasing`, the lock is free during each parse and comparison, so that a slow
-one delays no other call. Such a caller must not iterate over the state's own containers across a call of this class.
+Callers hold the state's lock. Inside a `releasing` block, the lock is released during each parse and comparison, so
+that a slow schema delays no other request. The state can then change during any call to the parser, so callers must
+iterate over copies of its containers.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ REFERRED_CHARACTERS_MAX: Final = 2 * MAX_SCHEMA_CHARACTERS
 
 
 class Fingerprints(NamedTuple):
-    """Digests of the texts under which a stored schema is found."""
+    """Digests of the different texts of one stored schema, used to find it when a client sends any of them."""
 
     plain: bytes = b""
     normalized: bytes = b""
@@ -46,7 +47,10 @@ class Fingerprints(NamedTuple):
     resolved: bytes = b""
     """The digest of an Avro schema with its references inlined, as Java's serializer sends it."""
     fields: bytes = b""
-    """The digest of an Avro schema's field names, which rules out most matches while `normalized` is not computed."""
+    """The digest of an Avro schema's field names. It is set only while `normalized` has not been computed.
+
+    Normalizing is slow, so it is put off until a lookup has the same field names.
+    """
 
 
 class _Kept(NamedTuple):

@@ -1,7 +1,8 @@
 """The records of `_schemas`, as Confluent's registry and Karapace read and write them.
 
-Compaction compares the bytes of keys, so their fields have Confluent's order. An unknown `keytype` stops Confluent's
-reader, so no kind is our own. An empty value deletes as a null value does, because Karapace writes that.
+Compaction compares the bytes of keys, so key fields are written in Confluent's order. We add no record types of our
+own, because an unknown `keytype` stops Confluent's reader. An empty value counts as a tombstone, because Karapace
+writes tombstones that way.
 """
 
 from __future__ import annotations
@@ -121,7 +122,8 @@ class Deletion(Json):
 class HighestIds(Json):
     """The highest schema id of each context, stored in a NOOP record that other registries ignore.
 
-    Compaction removes a schema that was deleted permanently. Without this record a restart would give its id again.
+    Compaction removes a schema that was deleted permanently. Without this record, a restarted registry could reuse that
+    schema's id.
     """
 
     highest_ids: dict[str, int]

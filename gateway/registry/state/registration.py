@@ -201,7 +201,7 @@ def _superseded_tombstones(state: State, new: Version) -> list[TopicRecord]:
 
 
 def breaches(schema: Schema, new: Version, latest: Version | None) -> list[str]:
-    """Returns a sentence for each reserved name that the new version uses or gives up. Raises ApiError.
+    """Returns a message for each reserved field name that the new version uses, or no longer reserves. Raises ApiError.
 
     Under `validateFields`, a subject reserves field names in its metadata permanently.
     """

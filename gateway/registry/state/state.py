@@ -1,8 +1,8 @@
 """Everything that the records of `_schemas` say, with the indexes that the calls need.
 
 An id keeps its first schema: a later record with the same id and another schema is rejected, as in Confluent's
-registry. Compaction would keep that record, so `repairs` has the records that undo it.
-No schema is parsed while records are read, unless two records spell one id differently.
+registry. Compaction would keep the rejected record, so `repairs` returns records that overwrite it. Schemas are not
+parsed while the topic is read, unless two records have the same id and different schema texts.
 """
 
 from __future__ import annotations
@@ -50,9 +50,9 @@ class State:
         self._guids: dict[str, list[tuple[str, int]]] = {}
         self._referrers: dict[tuple[str, int], set[tuple[str, int]]] = {}
         self._spellings: dict[bytes, set[bytes]] = {}
-        """For each key, the differently encoded forms that it has in the topic.
+        """For each record key in our encoding, the other encodings of that key that occur in the topic.
 
-        Compaction treats each as a separate key.
+        Compaction treats each encoding as a separate key, so each needs its own tombstone.
         """
         self._rejected: dict[bytes, Version] = {}
         """The keys whose last record was rejected."""
@@ -122,7 +122,7 @@ class State:
     # New records.
 
     def tombstones(self, keys: Iterable[Key]) -> list[TopicRecord]:
-        """Returns the records that remove these keys, in each spelling that the topic has."""
+        """Returns the tombstones for these keys, one for each encoding that a key has in the topic."""
         return [
             TopicRecord(spelling, None)
             for key in map(encode_key, keys)
@@ -236,7 +236,7 @@ class State:
         self._count(context, new.id)
 
     def _put(self, new: Version) -> None:
-        """Replaces a version by one with the same content."""
+        """Replaces a stored version with `new`, which has the same subject, number and content."""
         self.subjects[new.subject][new.version] = new
         versions = self.uses(context_of(new.subject), new.id)[new.subject]
         versions[:] = [new if each.version == new.version else each for each in versions]
@@ -265,8 +265,7 @@ class State:
 
 
 def _as_version_of(known: Version, new: Version) -> Version:
-    """Returns `new` with the content of `known`, which has the same id, so that all versions of an id share one
-    text."""
+    """Returns `new` with the content of `known`, a version with the same schema id, so that both share one text."""
     return replace(known, subject=new.subject, version=new.version, deleted=new.deleted)
 
 

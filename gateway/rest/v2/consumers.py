@@ -246,7 +246,10 @@ def _seek_to(place: int, body: bytes) -> Job:
 
 
 def _commit(body: bytes) -> Job:
-    """Returns the job for an offset commit. The body has the last handled offsets, so each is stored plus one."""
+    """Returns the job that commits the offsets in a request body.
+
+    The body has the offsets of the last processed records, so the job commits each offset plus one.
+    """
     given = decode_json(body, _Offsets).offsets if body.strip() else None
     offsets = None if given is None else {each.place: each.offset + 1 for each in given}
     metadata = {each.place: each.metadata for each in given or () if each.metadata}

@@ -1,4 +1,7 @@
-"""Serves a consumer's request for records. The positions move only if the caller is still connected."""
+"""Serves a consumer's request for records.
+
+The consumer's positions advance only if the HTTP client is still connected, so that no records are lost.
+"""
 
 from __future__ import annotations
 
@@ -61,7 +64,7 @@ async def records(request: Request, caller: Caller, instance: Instance, bytes_ma
 
 
 class _Wait(NamedTuple):
-    """The events after which an empty poll is repeated."""
+    """What to wait for after an empty poll: data on a broker connection, a timeout, or a change of the instance."""
 
     connections: list[Connection]
     seconds: float

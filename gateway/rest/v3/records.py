@@ -122,8 +122,9 @@ class _Stream:
         self._cluster = cluster
         self._topic = topic
         self._chosen: dict[SchemaSelector, ResolvedSchema | ApiError] = {}
-        """The schema lookups and their errors for the current batch of records, so that a failure is waited for only
-        once.
+        """The result or error of each schema lookup for the current batch of records.
+
+        Errors are cached too, so that an unavailable registry delays a batch only once.
         """
         self._uses_registry = False
 

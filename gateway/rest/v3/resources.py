@@ -25,7 +25,7 @@ def check_cluster(client: Client, named: str) -> None:
 
 
 class Cluster:
-    """Builds the resources of one response. Paths are relative to the cluster's own."""
+    """Builds the JSON resources of one response. Paths given to its methods are relative to `/v3/clusters/{id}`."""
 
     def __init__(self, call: Call) -> None:
         self.id = cluster_id_of(call.client)
@@ -62,7 +62,10 @@ def listed(kind: str, find: Finder) -> Handler:
 
 
 def one_of(find: Finder, **names: str) -> Handler:
-    """Returns the handler of one member of a collection. `names` maps its fields to the parts of the path."""
+    """Returns a handler that responds with one resource among those that `find` lists.
+
+    `names` maps resource fields to path parameters. The first resource whose fields equal these parameters is returned.
+    """
 
     def handle(call: Call, cluster: Cluster) -> Resource:
         wanted = {field: call.name(name) for field, name in names.items()}
