@@ -100,6 +100,8 @@ class ClassicGroup:
     may_lack_leader: bool = False
     """Whether the group's leader may not know that it is the leader, in which case no member watches for new
     partitions.
+
+    It is not stored, so after a reload the leader is assumed to know its role.
     """
     has_new_member: bool = False
     """Whether a member has joined since the initial rebalance was last delayed."""
@@ -148,8 +150,6 @@ class ClassicGroup:
             if member.group_instance_id is not None:
                 group.static_members[member.group_instance_id] = member.member_id
         group.subscribed_topics = group.compute_subscribed_topics()
-        # Only a static member's return replaces a leader, or downgrades a group, without a rebalance.
-        group.may_lack_leader = bool(group.static_members)
         return group
 
     # ---- properties

@@ -66,6 +66,8 @@ class ClassicGroups:
         if was_consumer_group and value.members:
             group = ClassicGroup.from_stored(key.group, value)
             group.member_epochs = self.member_epochs.pop(key.group, {})
+            # Only a static member's return downgrades a group without a rebalance, which would name a leader.
+            group.may_lack_leader = bool(group.static_members)
             self._open(group, timestamp_ms)
 
     def replay_simple(self, group_id: str) -> None:

@@ -60,8 +60,11 @@ async def test_the_rebalance_waits_for_the_commits_of_the_new_partitions():
     assert group.bench.group().last_rebalance[1] == "the new partition t-3 has no owner"
 
 
-async def test_a_leader_that_knows_its_role_has_time_to_notice():
+@pytest.mark.parametrize("has_moved", [False, True])
+async def test_a_leader_that_knows_its_role_has_time_to_notice(has_moved):
     group = Group(await started(), assignment(t=ALL), has_restarted=False)
+    if has_moved:
+        await group.bench.fail_over()
     group.grow("t", 4)
     assert not group.rebalances_within(LEADER_WAIT_MS - CHECK_INTERVAL_MS)
     assert group.rebalances_within(2 * CHECK_INTERVAL_MS)
@@ -120,7 +123,7 @@ async def test_a_reload_between_cooperative_rounds_causes_no_rebalance(owned, ex
     protocols = [("cooperative-sticky", encode_versioned(subscription, 1))]
     group = Group(await started(), assignment(t=[0, 1]), protocols, has_restarted=False)
     await group.bench.fail_over()
-    assert group.rebalances_within(2 * CHECK_INTERVAL_MS) is expected
+    assert group.rebalances_within(LEADER_WAIT_MS + CHECK_INTERVAL_MS) is expected
 
 
 @pytest.mark.parametrize(("assigned", "protocol_type"), [(assignment(t=ALL), "connect"), (b"unreadable", "consumer")])

@@ -63,7 +63,8 @@ async def test_a_group_whose_leader_has_restarted_gets_added_partitions(has_move
     if has_moved:
         deployment.move_coordinator()
     deployment.add_partitions("t")
-    await deployment.run(15)
+    # The next coordinator cannot tell that the leader has restarted, so it waits for the leader first.
+    await deployment.run(15 + has_moved * LEADER_WAIT_MS // 1000)
     assert count_owned(deployment) == 5
     assert deployment.bench.group().generation_id == 2
 
@@ -73,6 +74,16 @@ async def test_added_partitions_cost_one_rebalance(library):
     deployment = await deploy(library=library)
     deployment.add_partitions("t")
     await deployment.run(3 * LEADER_WAIT_MS // 1000)
+    assert count_owned(deployment) == 5
+    assert deployment.bench.group().generation_id == 2
+
+
+async def test_added_partitions_cost_static_members_one_rebalance_after_the_coordinator_has_moved():
+    deployment = await deploy(is_static=True, library=JAVA)
+    deployment.move_coordinator()
+    await deployment.run(5)
+    deployment.add_partitions("t")
+    await deployment.run(2 * LEADER_WAIT_MS // 1000)
     assert count_owned(deployment) == 5
     assert deployment.bench.group().generation_id == 2
 
