@@ -10,7 +10,7 @@ from client.advice import command
 from client.any_group import find_group
 from client.client import Client
 from client.configs import TOPIC, Resource, describe_broker_configs, describe_configs
-from client.errors import ClientError
+from client.errors import ClientError, RefusedError
 from client.groups import CLASSIC, SHARE, Group, committed, list_all_groups
 from common.listing import some_of
 
@@ -45,6 +45,8 @@ class _Reader(NamedTuple):
     has_members: bool
     committed: set[str]
     subscribed: set[str]
+    refusal: str | None = None
+    """Why the group could not be described, in which case its topics are unknown."""
 
 
 def check_added_partitions(client: Client, added: Mapping[str, range | None]) -> dict[str, list[str]]:
@@ -58,20 +60,31 @@ def check_added_partitions(client: Client, added: Mapping[str, range | None]) ->
         return {}
     try:
         with client.timeout(TIMEOUT_S):
-            brokers = sorted(client.retry(client.view).nodes)
-            configs = describe_broker_configs(client, brokers, keys=[COMMIT_KEY])
             readers = _find_readers(client)
     except ClientError as error:
         text = f"a group that is stopped or uses assign() {_MAY_SKIP}. The groups could not be checked: {error}"
         return {topic: [text] for topic in added}
+    lacking, error_text = [], None
+    try:
+        with client.timeout(TIMEOUT_S):
+            lacking = _find_brokers_without_commits(client)
+    except ClientError as error:  # An application's user may not read the brokers' settings.
+        error_text = str(error)
+    return {topic: list(_describe_uncovered(topic, new, readers, lacking, error_text)) for topic, new in added.items()}
+
+
+def _find_brokers_without_commits(client: Client) -> list[int]:
+    configs = describe_broker_configs(client, sorted(client.retry(client.view).nodes), keys=[COMMIT_KEY])
     values = {broker: {each.name: each.value for each in entries} for broker, entries in configs.items()}
-    lacking = [broker for broker in brokers if values[broker].get(COMMIT_KEY) != "true"]
-    return {topic: list(_describe_uncovered(topic, new, readers, lacking)) for topic, new in added.items()}
+    return [broker for broker in sorted(values) if values[broker].get(COMMIT_KEY) != "true"]
 
 
 def _find_readers(client: Client) -> list[_Reader]:
     def describe(group_id: str) -> _Reader:
-        group, topics = find_group(client, group_id), {each.topic for each in committed(client, group_id)}
+        try:
+            group, topics = find_group(client, group_id), {each.topic for each in committed(client, group_id)}
+        except RefusedError as error:
+            return _Reader(group_id, False, set(), set(), str(error))
         if group is None or not group.members:
             return _Reader(group_id, False, topics, set())
         # A classic group hides its subscriptions during a rebalance, and mostly keeps them.
@@ -92,7 +105,7 @@ def _list_subscribed(group: Group) -> set[str]:
 
 
 def _describe_uncovered(
-    topic: str, new: range | None, readers: Collection[_Reader], lacking: list[int]
+    topic: str, new: range | None, readers: Collection[_Reader], lacking: list[int], brokers_error: str | None
 ) -> Iterator[str]:
     running = [each for each in readers if topic in each.subscribed]
     others = [each for each in readers if topic in each.committed - each.subscribed]
@@ -103,6 +116,12 @@ def _describe_uncovered(
         )
     elif uncommitted := [each for each in running if topic not in each.committed]:
         yield f"{_name(uncommitted)} (no committed offsets in this topic) {_MAY_SKIP}"
+    if brokers_error is not None and (covered := [each for each in running if topic in each.committed]):
+        yield (
+            f"{_name(covered)} will read the new partitions from their beginning if the brokers have the defaults of "
+            f"Barnabas 0.8, which was not checked ({brokers_error}). To confirm it, look for committed offsets in "
+            f"those partitions: {command('group', 'describe', names=[covered[0].id])}"
+        )
     if unsubscribed := [each for each in others if each.has_members]:
         yield f"{_name(unsubscribed)} (not subscribed to this topic now) {_MAY_SKIP}"
     if stopped := [each for each in others if not each.has_members]:
@@ -112,6 +131,8 @@ def _describe_uncovered(
             remedy += f"{' for each group' * (len(stopped) > 1)}: "
             remedy += command("group", "seek", partitions, "--to=start", names=[stopped[0].id])
         yield f"{_name(stopped)} (stopped, or using assign()) {_MAY_SKIP}. {remedy}"
+    if refused := [each for each in readers if each.refusal is not None]:
+        yield f"{_name(refused)} {'were' if len(refused) > 1 else 'was'} not checked: {refused[0].refusal}"
 
 
 def _name(readers: Collection[_Reader]) -> str:

@@ -85,6 +85,28 @@ def test_without_the_commits_a_running_group_is_named(node, run, topic):
         run.text(f"config unset cluster {KEY}")
 
 
+def test_a_user_with_few_rights_is_told_about_the_groups_that_it_may_see(tmp_path):
+    settings = {"group.initial.rebalance.delay.ms": "0", "offsets.topic.num.partitions": "1"}
+    settings["authorizer.class.name"] = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+    with running_node(tmp_path, settings | {"allow.everyone.if.no.acl.found": "true"}) as node:
+        run = Commands(node.bootstrap)
+        run.text("topic create orders")
+        for group in ("stopped", "foreign"):
+            run.text(f"group seek {group} -t orders --to start -y")
+        run.text("acl allow User:other read group foreign")
+        run.text("acl allow User:ANONYMOUS describe,cluster-action cluster")
+        with subscribe(node, "orders", "running"):
+            done = run.run("topic alter orders -p 2")
+        assert done.code == 0
+        running, stopped, foreign = done.errors.splitlines()
+        assert "the group running will read" in running and "may skip" not in running
+        assert "not checked (No right to describe-configs cluster)" in running
+        assert "the group stopped (stopped, or using assign()) may skip" in stopped
+        assert "the group foreign was not checked" in foreign
+        (described,) = run.rows(running.rpartition(": barnabas ")[2])
+        assert [(each["partition"], each["offset"]) for each in described["partitions"]] == [(0, 0), (1, 0)]
+
+
 @pytest.mark.parametrize("change", ["topic alter {} -c", "config set topic {}"])
 def test_turning_compaction_on_warns_of_records_without_a_key(run, topic, change):
     def is_warned(policy):
