@@ -125,7 +125,10 @@ def _describe_uncovered(
     if unsubscribed := [each for each in others if each.has_members]:
         yield f"{_name(unsubscribed)} (not subscribed to this topic now) {_MAY_SKIP}"
     if stopped := [each for each in others if not each.has_members]:
-        remedy = "Once the partitions exist, set the offsets there to the start"
+        remedy = (
+            "An application that chooses its own start offsets needs nothing. Otherwise, once the partitions exist, "
+            "set the offsets there to the start"
+        )
         if new is not None:
             partitions = f"--topic={topic}:{','.join(map(str, new))}"
             remedy += f"{' for each group' * (len(stopped) > 1)}: "

@@ -70,6 +70,7 @@ def test_the_groups_that_get_no_commit_are_named(node, run, topic, tmp_path):
         cache, stopped = done.errors.splitlines()
         assert f"the group {topic}-cache (no committed offsets in this topic) may skip" in cache
         assert f"the group {topic}-stopped (stopped, or using assign()) may skip" in stopped
+        assert "chooses its own start offsets needs nothing" in stopped
     remedy = " ".join(shlex.split(stopped.partition(": barnabas ")[2]))
     assert [(row["partition"], row["new_offset"]) for row in run.rows(f"{remedy} -y")] == [(1, 0), (2, 0)]
 
