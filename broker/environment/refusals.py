@@ -152,6 +152,9 @@ class RefusalTable:
         if (row := self._rows[key.kind].get(_shorten(key))) is not None:
             row.working_s = self._monotonic()
 
+    def list_keys(self, kind: RefusalKind) -> list[RefusalKey]:
+        return list(self._rows[kind])
+
     def forget(self, key: RefusalKey) -> None:
         if rows := self._rows[key.kind]:
             rows.pop(_shorten(key), None)

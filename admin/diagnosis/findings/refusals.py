@@ -241,8 +241,9 @@ def _describe_members(rows: Sequence[Refusal], command: CommandFormatter) -> tup
     reasons, remedies = (list(dict.fromkeys(texts)) for texts in zip(*explained, strict=True))
     addresses = sorted({each.address for each in rows if each.address})
     member = f"a member at {some(addresses)}" if addresses else "a member"
+    verb = "rejects" if any(each.is_problem for each in rows) else "rejected"  # It may have been corrected since.
     return (
-        f"the group {rows[0].key.group} rejects {member}, because {'; '.join(reasons[:REASONS_NAMED])}: "
+        f"the group {rows[0].key.group} {verb} {member}, because {'; '.join(reasons[:REASONS_NAMED])}: "
         f"it was rejected {_count(rows)}",
         ".\nAlso ".join(remedies),
     )

@@ -134,9 +134,17 @@ class MemberRefusals:
         return watched
 
     def on_admitted(self, applicant: Applicant) -> None:
-        """Forgets earlier conflicts of members with the same settings, now that one has been admitted."""
+        """Forgets earlier conflicts of members with the same settings, now that one has been admitted.
+
+        That includes members with only some of its assignors, because their remedy is to list one more.
+        """
         for cause in _CONFLICTS:
             self._table.forget(_build_key(applicant, cause))
+        own = _build_key(applicant, MemberCause.NO_COMMON_ASSIGNOR)
+        assignors = set(applicant.assignors.split(", "))
+        for key in self._table.list_keys(RefusalKind.MEMBER) if applicant.is_classic else ():
+            if (key.group, key.cause) == (own.group, own.cause) and assignors.issuperset(key.name.split(", ")):
+                self._table.forget(key)
 
     def on_error(self, applicant: Applicant, error: ApiError) -> None:
         """Records and logs a member's rejection, if its cause is a setting that has to change."""

@@ -6,9 +6,10 @@ import logging
 
 import pytest
 
-from admin.diagnosis.findings.refusals import find
+from admin.diagnosis.findings.refusals import describe_refusals, find
 from admin.diagnosis.snapshot import Broker, Snapshot
 from broker.coordinator.groups.group import ClientInfo
+from client.advice import command
 from protocol.errors import ErrorCode
 from protocol.extensions.member_refusals import MemberCause, explain_member_refusal, find_member_cause
 from protocol.extensions.refusals import Refusal, RefusalKey, RefusalKind
@@ -181,6 +182,25 @@ async def test_a_release_with_another_assignor_may_wait_for_its_killed_predecess
         assert findings(bench) == ["member-rejected-recently"]
         bench.time.pass_ms(3000)
     assert rows(bench) == []
+
+
+async def test_a_rejection_is_forgotten_once_the_member_has_added_an_assignor_of_the_group() -> None:
+    bench = await started()
+    other_assignor(bench)
+    bench.join(protocols=consumer("t"))  # This may be any other instance.
+    assert findings(bench) == ["member-rejected-recently"]
+    bench.join(protocols=(*STICKY, *consumer("t")))
+    assert rows(bench) == []
+
+
+async def test_only_a_rejection_that_keeps_recurring_is_described_in_the_present_tense() -> None:
+    bench = await started()
+    for attempts, verb in ((1, "rejected"), (6, "rejects")):
+        for _ in range(attempts):
+            Member(bench, "a", "t", assignor="sticky").heartbeat()
+            bench.time.pass_ms(5000)
+        (finding,) = describe_refusals(rows(bench), command)
+        assert f"group {GROUP} {verb} a member" in finding.text
 
 
 async def test_an_hourly_job_is_no_problem() -> None:
