@@ -74,7 +74,19 @@ class Rebalance(NamedTuple):
 
 
 def rebalances(records: Iterable[Record]) -> Iterator[Rebalance]:
-    """Yields the rebalances in a range of the log, in order."""
+    """Yields the rebalances in a range of the log, in order.
+
+    A group with members that changes its protocol is stored anew with the same generation. That is no rebalance.
+    """
+    latest: dict[str, Rebalance] = {}
+    for each in _read_generations(records):
+        before = latest.get(each.group)
+        if before is None or not before.members or before.generation != each.generation:
+            latest[each.group] = each
+            yield each
+
+
+def _read_generations(records: Iterable[Record]) -> Iterator[Rebalance]:
     classic: dict[str, GroupMetadataValue] = {}
     members: dict[str, dict[str, Member]] = {}
     changes: dict[str, tuple[list[Member], list[Member]]] = {}

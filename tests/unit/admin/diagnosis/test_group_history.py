@@ -103,3 +103,24 @@ def test_elections_of_schema_registries_pause_no_consumer() -> None:
         log.generation(protocol, 1, "a-1", protocol=protocol)
         log.generation(protocol, 2, "a-2", protocol=protocol)
     assert [each.group for each in rebalances(log.records) if each.is_harmless] == ["sr", "sr"]
+
+
+def test_a_change_of_protocol_that_keeps_the_generation_is_not_a_rebalance() -> None:
+    log = Log()
+
+    def move_to_consumer_protocol(epoch: int) -> None:
+        log.write(GroupMetadataKey(group="g"), None)
+        member = ConsumerGroupMemberMetadataValue(client_id="a", client_host="/h", classic_member_metadata=None)
+        log.write(ConsumerGroupMemberMetadataKey(group_id="g", member_id="a-1"), member)
+        log.write(ConsumerGroupMetadataKey(group_id="g"), ConsumerGroupMetadataValue(epoch=epoch))
+
+    log.generation("g", 1, "a-1")
+    move_to_consumer_protocol(1)
+    log.write(ConsumerGroupMemberMetadataKey(group_id="g", member_id="a-1"), None)
+    log.write(ConsumerGroupMetadataKey(group_id="g"), None)
+    log.generation("g", 1, "a-1")
+    assert [each.generation for each in rebalances(log.records)] == [1]
+
+    log.generation("g", 2)
+    move_to_consumer_protocol(2)  # An empty group is replaced by a new one, whose epochs start again.
+    assert [(each.generation, each.members) for each in rebalances(log.records)] == [(1, 1), (2, 0), (2, 1)]
