@@ -122,11 +122,12 @@ DIFFERENCES: tuple[Difference, ...] = (
     ),
     Difference(
         "IncrementalAlterConfigs",
-        "^$",
-        "^$",
+        "every_key_of_the_broker_that_can_change",
+        r"\('listeners', 3, '1'\)",
         "APPEND and SUBTRACT change the value in force, even an inherited one, and ignore blanks around entries.",
         "Apache Kafka begins with the built-in default, and subtracts nothing from `compact, delete`.",
-        unshown="tests/unit/broker/api/handlers/test_list_settings.py does",
+        kafka=is_(42),
+        here=is_(0),
     ),
     Difference(
         "every API",

@@ -48,10 +48,11 @@ def keyed(text: str, timestamp: int = 1000, **options: Any) -> bytes:
     return builder.build()
 
 
-def compacted(b: Client, **configs: str) -> Topic:
+def compacted(b: Client, what: str = "topic", **configs: str) -> Topic:
     settings = {"cleanup_policy": "compact", "segment_ms": "1000", "delete_retention_ms": "60000", **configs}
     return b.create(
-        configs={"min.cleanable.dirty.ratio": NEVER, **{key.replace("_", "."): each for key, each in settings.items()}}
+        what,
+        configs={"min.cleanable.dirty.ratio": NEVER, **{key.replace("_", "."): each for key, each in settings.items()}},
     )
 
 
@@ -76,6 +77,14 @@ def await_records(b: Client, topic: Topic, left: int) -> None:
     wait_until(lambda: len(records_of(b, topic)) == left, f"{left} records are left")
 
 
+def batches_at(b, topic, offset, partition=0):
+    """Returns the batches of one response."""
+    wanted = {"partition": partition, "fetch_offset": offset, "partition_max_bytes": 1 << 20}
+    topics = [{"topic_id": topic[1], "partitions": [wanted]}]
+    (answer,) = b.quietly("Fetch", max_wait_ms=0, max_bytes=1 << 20, topics=topics)["responses"]
+    return list(iter_batches(answer["partitions"][0]["records"] or b""))
+
+
 def records_of(b: Client, topic: Topic, partition: int = 0) -> list[Record]:
     """A response ends at a segment boundary, so this takes several fetches."""
     asked = {"partition_index": partition, "timestamp": -2}
@@ -83,10 +92,7 @@ def records_of(b: Client, topic: Topic, partition: int = 0) -> list[Record]:
     offset = earliest["partitions"][0]["offset"]
     found: list[Record] = []
     while True:
-        wanted = {"partition": partition, "fetch_offset": offset, "partition_max_bytes": 1 << 20}
-        topics = [{"topic_id": topic[1], "partitions": [wanted]}]
-        (answer,) = b.quietly("Fetch", max_wait_ms=0, max_bytes=1 << 20, topics=topics)["responses"]
-        batches = list(iter_batches(answer["partitions"][0]["records"] or b""))
+        batches = batches_at(b, topic, offset, partition)
         if not batches:
             return found
         offset = batches[-1].next_offset
@@ -132,12 +138,16 @@ def within_removed_offsets(b: Client, v: int) -> None:
 
 @cases("Fetch")
 def tombstones(b: Client, v: int) -> None:
-    topic = compacted(b, delete_retention_ms="0")
-    fill(b, topic, keyed("a=1 b=1"), keyed("a b=2", compression=4), keyed("c=1", 9000))
-    clean(b, topic, 3)
-    stored(b, topic, v=v)
-    # The next pass finds that they have expired.
+    keeping, topic = compacted(b, "keeping"), compacted(b, delete_retention_ms="0")
+    for each in (keeping, topic):
+        fill(b, each, keyed("a=1 b=1"), keyed("a b=2", compression=4), keyed("c=1", 9000))
+    clean(b, keeping, 3)
+    stored(b, keeping, v=v)
+    alter(b, topic, min_cleanable_dirty_ratio=ALWAYS)
+    wait_until(lambda: len(records_of(b, topic)) <= 3, "the first pass is over")
+    # The next pass finds that they have expired. Only Apache Kafka needs a new record to start it.
     fill(b, topic, keyed("d=1", 20_000))
+    wait_until(lambda: any(each.last_offset == 4 for each in batches_at(b, topic, 0)), "the segments are merged")
     await_records(b, topic, 3)
     stored(b, topic, v=v)
 
