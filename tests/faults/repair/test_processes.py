@@ -66,7 +66,7 @@ def test_a_scrub_repairs_without_the_permission_to_read_and_reports_the_rest(tmp
         assert scrub(commands) == (0, [("ok", 2, 0), ("ok", 0, 0), ("ok", 0, 0)])
         assert content(first) == whole
         said = commands.run("doctor --table").out
-        assert "broker 1 has repaired 2 segments" in said and "The last scrub finished" in said
+        assert "Broker 1 has repaired 2 segments" in said and "The last scrub finished" in said
 
         path = segments(cluster.nodes[2])[0]
         original = path.read_bytes()

@@ -111,4 +111,5 @@ def test_an_unavailable_partition_does_not_stop_other_deletions(tmp_path):
         with without_socket_timeouts():
             done = tools.run(f"kafka-delete-records --offset-json-file {file} --command-config {config}")
     assert done.code == 0 and "online-0\tlow_watermark: 2" in done.out
-    assert "offline-0\terror: org.apache.kafka.common.errors.TimeoutException: offline-0 has no leader" in done.out
+    error = "org.apache.kafka.common.errors.TimeoutException: offline-0 currently has no leader"
+    assert f"offline-0\terror: {error}" in done.out

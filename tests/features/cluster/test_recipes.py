@@ -26,7 +26,10 @@ SECTIONS = {
     text.partition("\n")[0]: re.findall(r"^ *```sh\n(.*?)^ *```", text, re.M | re.S)
     for page in ("run/operate", "other-setups/setup-by-hand")
     for text in (ROOT / f"docs/{page}.md").read_text().split("\n## ")
-} | {"Nodes set up by hand": blocks("other-setups/upgrade", "Nodes set up by hand", "sh")}
+} | {
+    "Nodes set up by hand": blocks("other-setups/upgrade", "Nodes set up by hand", "sh"),
+    "One node": blocks("start/serve", "Connect from another computer", "sh"),
+}
 RECIPES = {
     # The node that is down in the second run, and whether the recipe must then refuse.
     "Giving all topics three replicas": (3, True),
