@@ -192,7 +192,7 @@ def operate(
         raise ApiError(ErrorCode.INVALID_CONFIG, f"Nothing can be added to or taken from {key}: it is not a list.")
     if current is None:
         current = rules.default_value(resource_type, key)
-    # A list is parsed without the blanks around its entries and without repetitions, so it is changed that way too.
+    # Parsing a list drops repetitions and the whitespace around its entries, so a change ignores them too.
     entries = [entry.strip() for entry in (current or "").split(",") if entry.strip()]
     given = [entry.strip() for entry in (value or "").split(",")]
     if operation == ConfigOperation.SUBTRACT:

@@ -124,7 +124,7 @@ DIFFERENCES: tuple[Difference, ...] = (
         "IncrementalAlterConfigs",
         "every_key_of_the_broker_that_can_change",
         r"\('listeners', 3, '1'\)",
-        "APPEND and SUBTRACT change the value in force, even an inherited one, and ignore blanks around entries.",
+        "APPEND and SUBTRACT change the value in force, even an inherited one, and ignore whitespace in the list.",
         "Apache Kafka begins with the built-in default, and subtracts nothing from `compact, delete`.",
         kafka=is_(42),
         here=is_(0),
