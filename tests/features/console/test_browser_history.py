@@ -51,6 +51,8 @@ def after_incident(tmp_path_factory):
     settings[plain] = settings[plain].replace(";", f' user_admin="{PLAIN_PASSWORD}";')
     with running_node(tmp_path_factory.mktemp("history"), settings) as node:
         Commands(node.bootstrap).text(f"acl allow User:{PLAIN_USER} consume topic orders group billing")
+        # With a whole second in their point, the rate of the records is at most their number.
+        wait_until(lambda: len(read_last_minutes(node).points) == 2)
         with Client(parse_addresses(node.bootstrap)) as client:
             for group, (topic, count) in BACKLOGS.items():
                 shop.create(client, NewTopic(topic, 1))
