@@ -33,6 +33,9 @@ def measure_trend(group: GroupLag, history: LagHistory, progress: Progress | Non
     first = [lag for at_s, lag in history if at_s - history[0][0] < end_s]
     last = [lag for at_s, lag in history if history[-1][0] - at_s < end_s]
     slope = linear_regression([at_s for at_s, _ in history], [lag for _, lag in history]).slope
-    if (min(*last, group.lag) > max(first) and slope > 0) or (max(*last, group.lag) < min(first) and slope < 0):
-        return slope
+    # The progress is more recent, and is that of the worst partition. A page must not show the opposite beside it.
+    if min(*last, group.lag) > max(first) and slope > 0:
+        return None if progress is Progress.CATCHING_UP else slope
+    if max(*last, group.lag) < min(first) and slope < 0:
+        return None if progress in (Progress.FALLING_BEHIND, Progress.STUCK) else slope
     return 0.0
