@@ -138,7 +138,10 @@ def _operations(word: str, pattern: Pattern) -> Sequence[Operation]:
 
 
 def matches_spec(wanted: AclSpec, pattern: Pattern, entry: Entry, *, with_wider: bool) -> bool:
-    """Whether an ACL matches the spec. With `with_wider`, so do wildcard and prefix ACLs that cover its resources."""
+    """Whether an ACL matches a parsed ACL description. Parts that the description omits match anything.
+
+    With `with_wider`, a wildcard or prefix ACL also matches if it covers a resource in the description.
+    """
     if wanted.principal not in (None, entry.principal):
         return False
     if wanted.patterns and not any(

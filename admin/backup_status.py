@@ -33,7 +33,10 @@ class BackupStatus(NamedTuple):
     current_ms: int | None
     """The time up to which the backup is complete. For an idle cluster, this is later than its last backup point."""
     age_ms: int | None = None
-    """The age of `current_ms` as measured by the broker, so clock skew has no effect. None from older brokers."""
+    """How long ago `current_ms` was.
+
+    The broker measures this, so clock skew has no effect. None if the broker is too old to report it.
+    """
     proven_point: int | None = None
     proven_age_ms: int | None = None
     unproven_ms: int | None = None
@@ -46,7 +49,10 @@ class BackupStatus(NamedTuple):
 
 
 def backup_status(brokers: Iterable[Mapping[str, str]]) -> BackupStatus | None:
-    """Returns the most recent status in the settings of the brokers; None if none makes a backup."""
+    """Returns the most recent backup status that the brokers report in their settings.
+
+    None if no broker makes backups.
+    """
     found = []
     for configs in brokers:
         state, reason, *numbers = (configs.get(key, "") for key in CLUSTER_KEYS)

@@ -56,7 +56,7 @@ def check_name(name: str) -> str:
 
 
 def default_for(topic: str) -> str | None:
-    """Returns the format of the keys and values of an internal topic."""
+    """Returns the format for the keys and values of an internal topic. None for any other topic."""
     return _INTERNAL_TOPICS.get(topic)
 
 

@@ -10,7 +10,10 @@ _NEGATIVE_NUMBER: Final = re.compile(r"-(?:\d+\.?\d*|\.\d+)(?:[eE][-+]?\d+)?", r
 
 
 def is_formula(cell: str, *, is_text: bool = False) -> bool:
-    """Whether a spreadsheet would run a cell as a formula. A negative number counts as one only if `is_text`."""
+    """Whether a spreadsheet would run a CSV cell as a formula.
+
+    A negative number such as `-1` counts as a formula only if `is_text` is true.
+    """
     return cell.lstrip(" \n").startswith(_PREFIXES) and (is_text or not _NEGATIVE_NUMBER.fullmatch(cell))
 
 

@@ -36,8 +36,9 @@ def readable_json(data: bytes, depth: int = DEPTH_MAX) -> bytes:
 def unescaped_forms(values: Sequence[bytes]) -> Iterator[bytes]:
     """Yields versions of the values with their JSON escapes resolved, for searching.
 
-    Each version resolves one more level of escapes, for JSON nested in strings. The last may be the form that
-    `readable_json` displays. Each version is all values joined by zero bytes, so that no escape spans two values.
+    Each version is all values joined by zero bytes, so that no escape spans two values. Each version resolves one more
+    level of escapes than the previous one, because JSON can be nested in JSON strings. Finally, it yields the values as
+    `readable_json` displays them, if that form may differ from the others.
     """
     joined = b"\0".join(values)
     form = joined

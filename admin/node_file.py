@@ -79,8 +79,10 @@ class NodeFile:
         raise ClientError(f"{self._file} is the file of a node that is not a broker: name a broker with -b HOST:PORT")
 
     def client_properties(self, servers: Collection[Address], *, of_controllers: bool) -> dict[str, str]:
-        """Returns the properties of a client that authenticates as this node. Raises ClientError if that is
-        impossible."""
+        """Returns the properties of a client that authenticates as this node.
+
+        Raises ClientError if the node's file does not allow that.
+        """
         config = self._config
         name = self._listener(servers, of_controllers=of_controllers)
         protocol = config.listener_security_protocol_map.get(name, "PLAINTEXT")
@@ -95,8 +97,10 @@ class NodeFile:
         return {**properties, "security.protocol": protocol}
 
     def _listener(self, servers: Collection[Address], *, of_controllers: bool) -> str:
-        """Returns the name of the listener that `servers` belong to, assuming other nodes are configured like this
-        one."""
+        """Returns the name of the listener that the addresses in `servers` belong to.
+
+        It assumes that the other nodes are configured like this one.
+        """
         config = self._config
         is_alone = not config.is_broker and "inter.broker.listener.name" not in config.original
         if of_controllers or is_alone:

@@ -70,7 +70,10 @@ def parse_time_spec(text: str) -> int:
 
 
 def is_reversed(start: OffsetSpec, end: OffsetSpec) -> bool:
-    """Tells whether a range ends before it begins, in any partition."""
+    """Whether `end` is certain to come before `start`.
+
+    Offset specs of different kinds cannot be compared, and give False.
+    """
     if start.kind is not end.kind:
         return False
     return start.value < end.value if start.kind is OffsetSpecKind.BEFORE_END else start.value > end.value
@@ -102,9 +105,9 @@ def offsets_of_group(client: Client, group: str, group_type: str) -> Offsets:
 
 
 def require_empty_group(client: Client, group: str) -> str | None:
-    """Returns the type of a group; None if it does not exist.
+    """Checks that a group has no members, and returns its type, or None if the group does not exist.
 
-    Raises ClientError if it has members, which would ignore new offsets and commit their own.
+    Raises ClientError if the group has members, because they would ignore new offsets and commit their own.
     """
     from client.any_group import find_group
     from client.groups import EMPTY

@@ -1,7 +1,7 @@
-"""Counts the jobs of a share group by state, and lists the oldest of each state.
+"""Counts the jobs (records) of a share group by state, and lists the oldest of each state.
 
-Kafka's protocol shows only start offsets and lag. The states come from the leaders' `/diagnosis` pages, where a
-partition appears while it has workers.
+Kafka's protocol shows only start offsets and lag. The states come from the `/diagnosis` HTTP pages of the partition
+leaders. Such a page lists a partition only while the group has workers for it.
 """
 
 from __future__ import annotations
@@ -46,7 +46,10 @@ class Job(NamedTuple):
 
 class QueueState(NamedTuple):
     counts: Counter[JobState]
-    """The number of jobs in each state. UNKNOWN counts the unfinished jobs of leaders that report no states."""
+    """The number of jobs (records) in each state.
+
+    If a partition's leader reports no states, its unfinished jobs count as UNKNOWN.
+    """
     jobs: list[Job]
     unknown_partitions: int
     """The number of partitions left out of the counts, because they have no start offset or no leader."""

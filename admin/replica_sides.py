@@ -32,14 +32,14 @@ _READERS: Final = {
 
 
 class CannotKeepError(ClientError):
-    """The chosen side of a partition cannot be kept at the moment."""
+    """`keep-replica` cannot make the other replicas match the chosen one at the moment."""
 
 
 class KeepPlan(NamedTuple):
     offset: int
     kept: list[int]
     source: int
-    """The broker that leads the partition while the others copy its log."""
+    """The broker whose replica is kept. It leads the partition while the other brokers copy its log."""
     order: list[int]
     """The replica order during the copying. `source` is first, so that no preferred leader election interrupts it."""
     copied: list[int]
@@ -56,7 +56,7 @@ def group_reports(rows: Iterable[ReplicaDifference]) -> Reports:
 
 
 def find_ending(rows: Collection[ReplicaDifference]) -> dict[TopicPartition, int]:
-    """Returns the partitions whose known difference is gone, but whose replicas are still being compared.
+    """Returns the partitions whose replicas no longer differ where they did, but are still being compared.
 
     Each partition maps to the offset that the comparison has reached.
     """
@@ -118,7 +118,9 @@ def plan_keep(
 
 
 def describe_tiered_records(name: TopicPartition, broker: int, reply: RecopyReply) -> Iterator[str]:
-    """Yields messages about the offsets at which tiered storage has, or may have, the discarded records."""
+    """Yields messages about the offsets at which tiered storage has, or may have, records that `keep-replica`
+    discards.
+    """
     for ranges, verb in (
         (reply.wrong_offsets, "has"),
         (reply.unchecked_offsets, "could not be compared, and may have"),
@@ -132,9 +134,10 @@ def describe_tiered_records(name: TopicPartition, broker: int, reply: RecopyRepl
 
 
 def describe_other_holders(topic: str, *, is_tiered: bool, has_backup: bool, stores_choices: bool) -> Iterator[str]:
-    """Yields warnings about other places that may still hold the discarded records.
+    """Yields warnings about the places that may still have the records that `keep-replica` discards.
 
-    `stores_choices` is false for release 0.6.
+    These are consumers, tiered storage and the backup. `stores_choices` says whether the backup uploads the kept logs
+    again, which release 0.6 does not do.
     """
     yield f"{topic}: {_READERS.get(topic, 'Consumers may already have read the other records.')}"
     if is_tiered:

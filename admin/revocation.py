@@ -18,7 +18,7 @@ REVOCATION_KEY: Final = "barnabas.sasl.revocation.enable"
 
 
 def check_not_built_in(client: Client, user: str) -> None:
-    """Checks that a user is not built in, with a password derived from the cluster key. Raises ClientError if it is."""
+    """Raises ClientError if `user` is a built-in user, whose password is derived from the cluster key."""
     if user not in (ADMIN_USER, REGISTRY_USER):
         return
     with suppress(RefusedError):  # Changing users takes another permission than reading settings.

@@ -40,7 +40,8 @@ class _Step(NamedTuple):
     lost_brokers: tuple[int, ...] = ()
     """The brokers in `missing_brokers` that may have been running, but whose history is lost or unreachable.
 
-    The other missing brokers were down, so no group data is missing on their account.
+    The other brokers in `missing_brokers` were down. They coordinated no groups, so the data about groups is complete
+    without them.
     """
     down_brokers: tuple[int, ...] = ()
     """The brokers that are known to have been down or fenced for some of the time."""
@@ -121,10 +122,11 @@ class ClusterSeries:
             yield _Step(points, missing, lost, tuple(sorted((absent.difference(lost) | fenced) - joining)))
 
     def _is_joining(self, broker: int, at_ms: int, *, has_point: bool) -> bool:
-        """Whether a broker starts for the first time, and only once, during the point that begins at `at_ms`.
+        """Whether a new broker joins the cluster during the data point that begins at `at_ms`.
 
-        A broker registers a moment before it starts to record. So if it has recorded nothing for this point
-        (`has_point` is False), a start shortly after the point counts too.
+        This must be the broker's first start ever, and its only start during the point. `has_point` says whether the
+        broker has recorded anything for the point. If it has not, a start shortly after the point counts too, because a
+        broker registers a moment before it begins to record.
         """
         if (reply := self.replies.get(broker)) is None or not reply.starts_ms:
             return False
@@ -209,7 +211,10 @@ class ClusterSeries:
         return series
 
     def list_exact_lags(self) -> dict[str, list[tuple[float, float]]]:
-        """Returns each group's lags with their times in seconds, without zeros and lower bounds."""
+        """Returns each group's lag history as (time in seconds, lag) pairs.
+
+        Points at which the lag is zero, or is known only as a lower bound, are left out.
+        """
         found: dict[str, list[tuple[float, float]]] = {}
         for at_ms, step in zip(self.times_ms, self._steps, strict=True):
             lags = self._merge_lags(step)

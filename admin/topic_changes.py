@@ -50,11 +50,14 @@ class _Reader(NamedTuple):
 
 
 def check_added_partitions(client: Client, added: Mapping[str, range | None]) -> dict[str, list[str]]:
-    """Returns warnings about groups that may skip records in new partitions, by topic. Call this before adding them.
+    """Returns warnings about groups that may skip records in new partitions, by topic.
 
-    `added` has the numbers of each topic's new partitions, or None if they are not chosen yet. A Barnabas coordinator
-    protects a group that subscribes to the topic and has offsets in it, by committing the start offset of each new
-    partition. The warnings name the groups that are not protected in this way.
+    Call this before adding the partitions.
+
+    `added` has the numbers of each topic's new partitions, or None if they are not chosen yet.
+
+    Some groups need no warning. If a group subscribes to the topic and has offsets in it, a Barnabas coordinator
+    commits the start offset of each new partition for that group.
     """
     if not added:
         return {}

@@ -1,4 +1,4 @@
-"""Says whether a quorum needs another voter, and how it gets one. Pure."""
+"""Advises whether the controller quorum needs another voter, and which command adds one. Pure."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ VOTERS_FOR_ONE_FAILURE: Final = 3
 
 
 def find_critical_machines(machines: Mapping[int, Machine], voters: Collection[int]) -> dict[Machine, list[int]]:
-    """Returns the machines without which the quorum has no majority, each with its voters."""
+    """Returns the machines whose loss would cost the quorum its majority, each with the voters that run on it."""
     everyone = frozenset(voters)
     healthy = Liveness(everyone, everyone, frozenset(), everyone)
     groups = group_by_machine({each: machines.get(each, each) for each in voters})
@@ -20,13 +20,16 @@ def find_critical_machines(machines: Mapping[int, Machine], voters: Collection[i
 
 
 def choose_new_voter(machines: Mapping[int, Machine], voters: Collection[int], candidates: Iterable[int]) -> int | None:
-    """Returns the first candidate on a machine without a voter."""
+    """Returns the lowest node id in `candidates` whose machine has no voter yet. None if there is no such node."""
     taken = {machines.get(each, each) for each in voters}
     return min((each for each in candidates if machines.get(each, each) not in taken), default=None)
 
 
 def suggest_new_vote(node: int | None, hosts: Mapping[int, str | None], *, is_generated: bool) -> tuple[str, str]:
-    """Returns where to run which command to make `node` a voter. If `node` is None, the voter is a new machine."""
+    """Returns advice for making `node` a voter, as (where to run the command, the command).
+
+    If `node` is None, the advice is to add a new machine. `is_generated` says that `barnabas init` set up the cluster.
+    """
     if not is_generated:
         machine = "another machine" if node is None else f"the machine of node {node}"
         return (

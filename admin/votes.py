@@ -34,15 +34,16 @@ class VoterStatus(NamedTuple):
 
     @property
     def silent(self) -> set[int]:
-        """The voters that are down or lag, by the test of `can-stop`."""
+        """The voters that are down or lagging, by the same criteria that the `can-stop` command uses."""
         return self.voters.keys() - self.liveness.current_voters
 
     @property
     def back(self) -> list[VoterKey]:
-        """The controllers that have returned with a new directory, while their lost directory is still the voter.
+        """The controllers that are running again with a new disk, but are not voters yet.
 
-        An observer counts only if the voter with its id is down or lagging. The quorum keeps listing a stopped observer
-        for five minutes, so an old machine can still appear beside the voter that has replaced it.
+        Such a controller is an observer, and the quorum still lists its old directory id as the voter. An observer is
+        included only if the voter with the same node id is down or lagging. That excludes an old machine which was
+        replaced: the quorum keeps listing a stopped observer for five minutes.
         """
         return sorted(each for each in self.observers if each.id in self.silent)
 
@@ -114,8 +115,8 @@ def votes_of(client: Client) -> VoterStatus:
 def remove_vote(client: Client, node: int, votes: VoterStatus | None = None) -> None:
     """Removes a node from the voters, unless the quorum would lose its majority.
 
-    The majority is checked right before the removal, because a prompt or a move may have taken hours. If `votes` is
-    given, it must have been observed just now.
+    The majority is checked right before the removal, because a prompt or a replica move may have taken hours. So pass
+    `votes` only if you have just fetched it.
     """
     votes = votes or observe_votes(client)
     if node in votes.voters:
@@ -128,7 +129,7 @@ def remove_vote(client: Client, node: int, votes: VoterStatus | None = None) -> 
 
 
 def give_vote(client: Client, new: Controller) -> None:
-    """Makes the controller a voter once it has caught up, in place of a voter with its id."""
+    """Adds a controller to the quorum's voters once it has caught up. It replaces any voter with the same node id."""
     client.retry(lambda: _add_voter(client, new))
 
 

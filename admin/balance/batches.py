@@ -27,8 +27,9 @@ def find_disks(
 ) -> dict[tuple[int, str], Disk]:
     """Returns the disk of each online directory, by broker and path.
 
-    The protocol does not identify disks. Directories on one host count as one disk if their capacity is the same and
-    their free space nearly so, as for the nodes of `serve --processes`. A wrong guess only makes batches smaller.
+    Kafka's protocol does not say which directories share a disk, as they do with `serve --processes`. So directories on
+    one host count as one disk if they have the same capacity and nearly the same free space. A wrong guess only makes
+    the batches of moves smaller.
     """
     found = {}
     known: defaultdict[tuple[str, int | None], list[Disk]] = defaultdict(list)
@@ -43,10 +44,12 @@ def find_disks(
 
 
 def next_batch(moves: Moves, disks: Mapping[tuple[int, str], Disk], per_broker: int) -> Moves:
-    """Returns moves whose copies fit on the disks now, with at most `per_broker` for each receiving broker.
+    """Chooses the next replica moves to run together.
 
-    The smallest partitions go first. So the moves of a batch have similar sizes, and seldom wait for one large copy. It
-    also restores the replication of most of a dead broker's partitions early.
+    Their copies fit on the disks now, and no broker receives more than `per_broker` of them.
+
+    The smallest partitions go first. The moves of a batch then have similar sizes, so they seldom wait for one large
+    copy. And after a broker has died, most of its partitions are fully replicated again early.
     """
     added: Counter[Disk] = Counter()
     copies: Counter[int] = Counter()

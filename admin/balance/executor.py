@@ -108,7 +108,7 @@ class Executor:
         retry(client, lambda: throttle.end(client, reassignments(client), {}, topics))
 
     def run(self, layout: Layout, moves: Moves) -> bool:
-        """Executes the moves in batches. Returns False if some were dropped or rejected, so a new plan is needed.
+        """Executes the moves in batches. Returns False if a new plan is needed, because moves were skipped or rejected.
 
         Raises ClientError.
         """
@@ -175,8 +175,8 @@ class Executor:
     def _next_batch(self, moves: Moves) -> Moves:
         """Returns the next moves that fit on the disks, waiting for space if necessary. Raises MoveError.
 
-        The disk usage limit holds only for the final result. While moves run, a disk may fill up halfway between that
-        limit and 100%.
+        The configured disk usage limit applies only to the final result. While moves run, a disk may fill up to halfway
+        between that limit and 100%: for example, to 90% with a limit of 80%.
         """
         until = time.monotonic() + DELETION_S
         limit = (1 + self._max_disk_usage) / 2
@@ -242,8 +242,8 @@ class Executor:
     def _verify(self, moves: Moves) -> None:
         """Checks that the finished moves took effect, and raises MoveError if not.
 
-        A move that took no effect was cancelled or replaced by somebody else. It is not started again, because that
-        would undo their change.
+        If a move had no effect, somebody else has cancelled or replaced it. The move is not started again, because that
+        would undo the other person's change.
         """
         until = time.monotonic() + PROPAGATION_S
         relocated = [name for name, move in moves.items() if move.relocated]

@@ -16,16 +16,17 @@ class PlanError(Exception):
 
 class LogDir(NamedTuple):
     free_bytes: float
-    """The bytes that the directory can take before its disk reaches the usage limit.
+    """How many more bytes the directory can store before its disk reaches the usage limit.
 
-    Negative above the limit, and infinite if the broker does not report its disks.
+    Negative if the disk is above the limit, and infinite if the broker does not report its disks.
     """
     is_cordoned: bool = False
     is_offline: bool = False
     is_full: bool = False
     """Whether the directory rejects writes for lack of space.
 
-    If so, `free_bytes` is negative, and also accounts for the data that its replicas must fetch to catch up.
+    If so, `free_bytes` is negative, and the data that the directory's replicas must fetch to catch up is already
+    subtracted from it.
     """
 
     @property
@@ -84,7 +85,7 @@ class Move(NamedTuple):
     size: int
     """The bytes of one replica."""
     directories: Mapping[int, str] = {}
-    """The log directory of each replica that is added or changes its directory."""
+    """The target log directory by broker id, for each replica that is added or changes its directory."""
 
     @property
     def added(self) -> list[int]:
@@ -142,8 +143,9 @@ def directory_loads(layout: Layout) -> dict[tuple[int, str], Load]:
 def is_on_full_disk(layout: Layout, broker: int, paths: Mapping[int, str]) -> bool:
     """Whether a broker's replica is in a full log directory.
 
-    `paths` maps broker ids to the log directories of the partition's replicas. If the broker is not in it, as for a
-    replica that does not exist yet, the result is True only if all its directories are full.
+    `paths` maps broker ids to the log directories of the partition's replicas. The broker is missing from `paths` if,
+    for example, its replica does not exist yet. The result is then True only if all of the broker's directories are
+    full.
     """
     directories = layout.brokers[broker].directories if broker in layout.brokers else {}
     if broker in paths:
@@ -157,7 +159,10 @@ def pin(layout: Layout, partitions: Collection[TopicPartition]) -> Layout:
 
 
 def cordon(layout: Layout, brokers: Collection[int], directory: str | None = None) -> Layout:
-    """Returns the layout with all log directories of the brokers cordoned, or only `directory`."""
+    """Returns the layout with the log directories of `brokers` cordoned, so that they get no new replicas.
+
+    If `directory` is given, only that one is cordoned.
+    """
     changed = dict(layout.brokers)
     for broker in changed.keys() & brokers:
         directories = {

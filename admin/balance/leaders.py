@@ -73,7 +73,10 @@ class _Search:
         totals: dict[int, int],
         is_allowed: Callable[[int, int], bool],
     ) -> None:
-        """Prepares a search that evens out the leaderships per broker in `counts`. `totals` break ties."""
+        """Prepares a search that evens out `counts`, the number of partitions that each broker leads.
+
+        `totals` has each broker's count over all topics, and breaks ties.
+        """
         self._replicas, self._counts, self._totals, self._is_allowed = replicas, counts, totals, is_allowed
         self._shared: defaultdict[int, defaultdict[int, dict[int, None]]] = defaultdict(lambda: defaultdict(dict))
         """The partitions that two brokers share, indexed by leader and then by follower."""
@@ -105,9 +108,10 @@ class _Search:
                 self._shared[leader][follower][partition] = None
 
     def _find_chain(self, source: int) -> Chain:
-        """Returns the shortest chain of transfers from `source` to a broker with at least two fewer leaderships.
+        """Finds the shortest chain of leadership transfers from the broker `source` to a less loaded broker.
 
-        The chain is empty if there is none.
+        The last broker of the chain leads at least two partitions fewer than `source`. The result is empty if there is
+        no such chain.
         """
         counts, totals = self._counts, self._totals
         wanted = counts[source] - 2

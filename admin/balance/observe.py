@@ -21,15 +21,17 @@ class Observation(NamedTuple):
     layout: Layout
     """The current placement of replicas, with each moving partition shown at its destination.
 
-    Moving and leaderless partitions are pinned.
+    Moving and leaderless partitions are marked `is_pinned`, so that a plan leaves them alone.
     """
     running: Moves
     """The moves in progress, including the ones of other tools."""
     out_of_sync: set[TopicPartition]
-    """The partitions with a replica that lags for another reason than a full disk."""
+    """The partitions with an out-of-sync replica, unless a full disk is the reason."""
     hidden_topics: set[str]
-    """The topics that brokers store, but that are missing from the metadata: this user may not describe them, or they
-    were just deleted."""
+    """The topics that brokers store, but that are missing from the metadata.
+
+    Either this user may not describe them, or they were just deleted.
+    """
 
     @property
     def alive(self) -> set[int]:
@@ -120,7 +122,8 @@ def largest_sizes(directories: Iterable[Directory]) -> dict[TopicPartition, int]
 def running_moves(moving: Mapping[TopicPartition, Reassignment], directories: Collection[Directory]) -> Moves:
     """Returns the moves in progress: reassignments, and moves between log directories.
 
-    For a partition that only moves between directories, `before` and `after` list only the brokers on which it moves.
+    If a partition only moves between log directories, its `Move.before` and `Move.after` are not the full replica list.
+    They have only the brokers on which the directory changes.
     """
     sizes = largest_sizes(directories)
     moves = {

@@ -21,7 +21,10 @@ from common.quantities import pluralize, size_text
 
 TOLERANCE: Final = 0.1
 NEGLIGIBLE: Final = 0.005
-"""A partition smaller than this fraction of the mean size is balanced by count alone."""
+"""A fraction of the mean partition size.
+
+For smaller partitions, the planner balances only their number, and ignores their bytes.
+"""
 
 
 def plan_rebalance(layout: Layout, tolerance: float = TOLERANCE) -> Moves:
@@ -48,7 +51,9 @@ def plan_rebalance(layout: Layout, tolerance: float = TOLERANCE) -> Moves:
 
 
 def plan_decommission(layout: Layout, leaving: Collection[int], directory: str | None = None) -> Moves:
-    """Returns the moves that empty the brokers, or only their `directory`. Pinned partitions stay. Raises PlanError.
+    """Returns the moves that empty the `leaving` brokers, or only their log directory `directory`.
+
+    Partitions marked `is_pinned` do not move. Raises PlanError.
 
     If a reassigned partition also has a replica on another cordoned or unregistered broker, that replica moves too,
     because the controller rejects assignments that name such a broker. No other replica moves.
@@ -75,9 +80,10 @@ def plan_decommission(layout: Layout, leaving: Collection[int], directory: str |
 
 
 def is_in(layout: Layout, broker: int, paths: Mapping[int, str], directory: str | None) -> bool:
-    """Whether a broker's replica is in the given log directory. A `directory` of None matches all.
+    """Whether a broker's replica is in the log directory `directory`. Always True if `directory` is None.
 
-    An offline directory reports no replicas, so an unreported replica is assumed to be in it.
+    `paths` maps broker ids to the directories of the partition's replicas. Brokers do not report the replicas in an
+    offline directory. So if `directory` is offline, a replica that is missing from `paths` is assumed to be there.
     """
     if directory is None or paths.get(broker) == directory:
         return True
@@ -121,7 +127,10 @@ class _Planner:
             for broker, each in layout.brokers.items()
             if any(one.is_offline for one in each.directories.values())
         }
-        """The brokers with an offline log directory, which start no moves between their directories."""
+        """The brokers that have an offline log directory.
+
+        These brokers cannot move replicas between their directories.
+        """
         self._bytes: Counter[int] = Counter()
         self._counts: Counter[int] = Counter()
         for each in self.partitions:
@@ -151,7 +160,7 @@ class _Planner:
     def moves(self, elect: Iterable[int] = ()) -> Moves:
         """Returns a move for each partition whose replicas or log directories the plan has changed.
 
-        An unchanged partition in `elect` also gets a move if its preferred replica is not the leader.
+        The partitions in `elect` also get a move if they only need a preferred leader election.
         """
         unled = {each for each in elect if self.partitions[each].leader != self._replicas[each][0]}
         moves = {}
@@ -165,7 +174,10 @@ class _Planner:
     # Balancing.
 
     def spread(self, changeable: Iterable[int]) -> bool:
-        """Spreads replicas that share a machine or rack over more of them. Returns whether any replica moved."""
+        """Moves replicas apart if they belong to one partition and share a machine or rack.
+
+        Returns whether any replica moved.
+        """
         has_moved = False
         for partition in changeable:
             while (move := self._choose_spreading_move(partition)) is not None:
@@ -361,7 +373,10 @@ class _Planner:
         self._check_spread(partition, [each for each in others if not self._has_space(partition, each)])
 
     def _check_spread(self, partition: int, without_space: Collection[int]) -> None:
-        """Checks that lack of space has not put a partition on fewer machines or racks. Raises PlanError."""
+        """Checks that lack of disk space has not made a partition's replicas span fewer machines or racks.
+
+        Raises PlanError.
+        """
         old, replicas = self.partitions[partition], self._replicas[partition]
         registered = self._layout.brokers.keys() & old.replicas
         for unit, count in (("machine", self._topology.count_machines), ("rack", self._topology.count_racks)):

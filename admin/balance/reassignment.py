@@ -27,9 +27,10 @@ def plan(
     topology: Topology,
     replication_factor: int | None = None,
 ) -> Assignment:
-    """Returns the new replicas, preferred leader first, of the partitions whose replicas or order change.
+    """Plans a reassignment, and returns the new replica list of each partition that changes.
 
-    Each keeps its replication factor, unless one is given. Raises PlanError.
+    The preferred leader is first in each list. A partition keeps its replication factor, unless `replication_factor` is
+    given. Raises PlanError.
     """
     most = replication_factor or max(map(len, present.values()), default=0)
     if most > len(brokers):
@@ -57,7 +58,10 @@ class _Planner:
         self._load = dict.fromkeys(brokers, 0)
 
     def keep(self, partition: TopicPartition, present: Sequence[int], count: int) -> None:
-        """Starts a partition's new list of `count` replicas with those that can stay, and placeholders for the rest."""
+        """Creates a partition's new replica list, of length `count`.
+
+        The `present` replicas stay in it where possible, and placeholders fill the other positions.
+        """
         staying = [broker for broker in present if broker in self._load]
         while len(staying) > count:
             staying.remove(self._dispensable(staying))
@@ -130,7 +134,10 @@ class _Planner:
         return False
 
     def _dispensable(self, replicas: Sequence[int]) -> int:
-        """Returns the best replica to drop: neither the leader nor the only one on its machine or rack."""
+        """Returns the broker whose replica is best to remove when the replication factor is lowered.
+
+        It never chooses the preferred leader, and prefers a replica that shares its machine or rack with another.
+        """
         return min(
             replicas[1:],
             key=lambda broker: (self._topology.measure_overlap(set(replicas) - {broker}), -self._load[broker]),

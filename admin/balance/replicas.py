@@ -23,12 +23,12 @@ from typing import Final
 MIN_BAND_BYTES: Final = 1_000_000
 """Size differences between brokers or directories below this many bytes never justify a move."""
 MIN_GAIN: Final = 0.05
-"""The least gain for which a move is made: the improvement in balance, as a fraction of the bytes copied."""
+"""How much a move must improve the size balance to be worth making, as a fraction of the bytes that it copies."""
 SWAP_CANDIDATES: Final = 24
 """How many replicas of the source and of the target are tried when looking for a swap."""
 
 Transfer = Callable[[int, int, int], int]
-"""Moves up to a number of replicas from a source to a target, and returns how many it moved."""
+"""A function (source bin, target bin, limit) that moves up to `limit` replicas, and returns how many it moved."""
 
 
 class ReplicaBalancer:
@@ -44,8 +44,9 @@ class ReplicaBalancer:
     ) -> None:
         """Prepares to balance replicas among bins (brokers or log directories).
 
-        `sizes` and `topics` are indexed by partition, and `free_bytes` by bin. `replicas` are (partition, bin, whether
-        it may move), sorted by partition. `can_move` and `move` take a partition, a source and a target.
+        `sizes` and `topics` are indexed by partition, and `free_bytes` by bin. Each item of `replicas` is (partition,
+        bin, whether the replica may move), and the items are sorted by partition. The callbacks `can_move` and `move`
+        take a partition, a source bin and a target bin.
         """
         self._sizes, self._topics, self._tolerance = sizes, topics, tolerance
         self._can_move, self._on_move = can_move, move
@@ -72,7 +73,10 @@ class ReplicaBalancer:
         self._band = max(int(0.5 * tolerance * sum(used) / len(used)), MIN_BAND_BYTES)
         limits = [max(each + free - self._trigger, 0) for each, free in zip(used, free_bytes, strict=True)]
         self._excess = [each - target for each, target in zip(used, _targets(sum(used), limits), strict=True)]
-        """The bytes of each bin above its target; negative below it."""
+        """For each broker or log directory, how many bytes it has above its target size.
+
+        Negative if it is below the target.
+        """
         self._was_uneven = max(map(abs, self._excess)) > self._trigger
         self._steps = 0
 
@@ -90,7 +94,11 @@ class ReplicaBalancer:
     def _balance_pairs(
         self, loads: Sequence[int], are_apart: Callable[[int, int], bool], transfer: Callable[[int, int], object]
     ) -> None:
-        """Repeatedly transfers from the most loaded bin to the least loaded one that can take something from it."""
+        """Repeatedly calls `transfer` to move load from the fullest bin (broker or directory) to the emptiest.
+
+        If that transfer fails, it tries the next emptiest bin. It stops when `are_apart` is false for all remaining
+        pairs.
+        """
         sources = list(self._bins)
         failed: set[tuple[int, int]] = set()
         while sources:
@@ -147,7 +155,7 @@ class ReplicaBalancer:
         return self._transfer(self._movable[source], source, target, most)
 
     def _transfer(self, candidates: list[int], source: int, target: int, most: int) -> int:
-        """Moves up to `most` replicas from `source` to `target`, and returns how many moved.
+        """Moves up to `most` replicas from one bin (broker or directory) to another, and returns how many moved.
 
         It prefers replicas of a size that evens out both the bytes and the replica counts of the two bins.
         """
@@ -170,7 +178,7 @@ class ReplicaBalancer:
     def _swap_topics(self, candidates: list[int], source: int, target: int) -> bool:
         """Swaps one of the `candidates` on `source` with a replica of another topic on `target`.
 
-        Returns whether it did.
+        Returns whether it found a pair to swap.
 
         This is for replicas so large that moving one without a swap would unbalance the bytes.
         """
@@ -234,7 +242,10 @@ class ReplicaBalancer:
         return self._swap_sizes(candidates[end:], source, target, gap)
 
     def _swap_sizes(self, candidates: list[int], source: int, target: int, gap: int) -> bool:
-        """Exchanges a replica that is too large to move alone for a smaller one."""
+        """Swaps a large replica on `source` with a smaller one on `target`, to reduce the size difference `gap`.
+
+        This is for replicas that are too large to move without a swap. Returns whether it found a pair to swap.
+        """
         for partition in islice((each for each in candidates if self._can_move(each, source, target)), SWAP_CANDIDATES):
             size = self._sizes[partition]
             for other in islice(self._nearest(self._movable[target], size - gap / 2), SWAP_CANDIDATES):
@@ -266,7 +277,7 @@ class ReplicaBalancer:
         return bisect_right(partitions, size, key=self._sizes.__getitem__)
 
     def _nearest(self, partitions: Sequence[int], size: float) -> Iterator[int]:
-        """Yields the partitions in order of their distance from a size."""
+        """Yields the partitions, beginning with those whose size is closest to `size`."""
         sizes = self._sizes
         above = self._count_up_to(partitions, size)
         below = above - 1
@@ -287,7 +298,7 @@ def allowed_difference(total: int, bins: int, tolerance: float) -> int:
 
 
 def _targets(total: int, limits: Sequence[float]) -> list[int]:
-    """Divides bytes evenly, except that no bin gets more than its limit."""
+    """Divides `total` bytes evenly among brokers or directories, but gives none more than its entry in `limits`."""
     targets = [0] * len(limits)
     for rank, each in enumerate(sorted(range(len(limits)), key=limits.__getitem__)):
         targets[each] = int(min(limits[each], total // (len(limits) - rank)))

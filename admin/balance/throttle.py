@@ -45,7 +45,7 @@ PROPAGATION_S: Final = 1.0
 """The time after which every broker knows that the controller has removed a throttle."""
 _OF_TOPIC: Final = 1
 _OF_BROKER: Final = 2
-"""The config sources of values that were set for this specific topic or broker."""
+"""The DescribeConfigs `config_source` of a value that was set for one specific broker."""
 _OF_CLUSTER: Final = 3
 _RATE_MODULUS: Final = 10_000
 _RATE_MARK: Final = 7_613
@@ -54,7 +54,8 @@ _RATE_MARK: Final = 7_613
 def _is_of(lists: ThrottledReplicas, copies: Copies) -> bool:
     """Whether a topic's throttled replica lists were set for a reassignment, rather than by a user.
 
-    That is so if they have our mark, or if they contain all replicas in `copies`, as Kafka's tool sets them.
+    The lists belong to a reassignment if they have the mark that Barnabas adds. Kafka's reassignment tool adds no mark,
+    so they also count if they contain all source and target replicas in `copies`.
     """
     return lists.is_marked or (
         bool(copies)
@@ -83,14 +84,18 @@ def set_rates(client: Client, brokers: Collection[int], keys: Sequence[str], rat
 
 
 def marked_rate(rate: int) -> int:
-    """Rounds a throttle rate down so that it ends in the four digits that mark it as set by our commands."""
+    """Rounds a throttle rate down so that it ends in four fixed digits.
+
+    Later runs recognize these digits, and so can tell the rate from one that a user has set.
+    """
     return rate - (rate - _RATE_MARK) % _RATE_MODULUS
 
 
 def add(client: Client, moves: Moves, rate: int) -> set[int]:
     """Throttles the moves to `rate`, without changing any throttle settings that a user has made. Idempotent.
 
-    Returns the brokers that keep a user's rate instead. Raises UnreachableError if the call must be retried.
+    Returns the brokers on which a user's rate applies instead of `rate`. Raises UnreachableError if the call must be
+    retried.
     """
     topics = {name.topic for name, move in moves.items() if move.added}.intersection(topic_names(client))
     topics -= topics_with_own_lists(client, topics)
@@ -123,9 +128,9 @@ def add(client: Client, moves: Moves, rate: int) -> set[int]:
 
 
 def change_rate(client: Client, rate: int | None) -> None:
-    """Sets all throttle rates that our commands have made to `rate`, or removes them if it is None.
+    """Changes the throttle rates that `rebalance` or `decommission` has set to `rate`. None removes them.
 
-    So moves that are still running from an earlier command follow the current command's options.
+    This makes moves that are still running from an earlier command follow the options of the current command.
     """
 
     def change(broker: int) -> None:
@@ -143,7 +148,11 @@ def topics_with_own_lists(client: Client, topics: Collection[str]) -> set[str]:
 
 
 def _rates(client: Client, broker: int) -> tuple[set[str], set[str]]:
-    """Returns the keys of a broker's throttle rates: those set by our commands, and all others."""
+    """Returns two sets of names of throttle rate settings that apply to a broker.
+
+    The first has the rates that `rebalance` or `decommission` has set, and the second has the rates that anyone else
+    has set.
+    """
     resource = Resource(BROKER, str(broker))
     entries = describe_configs(client, [resource], keys=[*RATES, DIRECTORY_RATE])[resource]
     marked = {
@@ -187,7 +196,7 @@ def _check_free(client: Client, topics: Collection[str], brokers: Sequence[int])
 def end(
     client: Client, moving: Collection[TopicPartition], ended: Copies, among: Collection[str] | None = None
 ) -> list[int]:
-    """Removes the throttles of finished moves, and returns the brokers that are down and so stay throttled.
+    """Removes the throttles of finished moves. Returns the brokers that stay throttled because they are down.
 
     `moving` are the partitions that are still moving, and `ended` the ones that the caller knows to be finished. If
     `among` is given, only these topics are checked for throttled replica lists.
@@ -224,7 +233,11 @@ def _unneeded_marked_rates(client: Client, broker: int, *, is_copying: bool) -> 
 def _unneeded_throttles(
     client: Client, moving: Collection[TopicPartition], ended: Copies, among: Collection[str] | None
 ) -> tuple[list[str], set[int], set[int]]:
-    """Returns the topics and brokers whose throttles are no longer needed, and the brokers that still need theirs."""
+    """Finds the reassignment throttles that can be removed.
+
+    Returns (topics whose throttled replica lists can be removed, brokers whose rates can be removed, brokers that still
+    need their rates).
+    """
     busy = {partition.topic for partition in moving}
     topics: list[str] = []
     brokers: set[int] = set()

@@ -1,7 +1,7 @@
 """Decides when `cluster rebalance --watch` acts, so that it does not oscillate. Pure.
 
-It acts only if three checks in a row find something to move, and does not move a partition again for 60 checks. It
-pauses while a broker is down or other moves run.
+It acts only if three checks in a row find something to move. After a partition has moved, it leaves that partition
+alone for the next 60 checks. It pauses while a broker is down or other moves are running.
 """
 
 from __future__ import annotations
@@ -13,7 +13,10 @@ from admin.balance.planner import plan_rebalance
 from protocol.ids import TopicPartition
 
 CHECKS: Final = 3
-"""How many checks in a row must find something to move. Sizes jump whenever retention deletes a segment."""
+"""How many checks in a row must find something to move before `rebalance --watch` acts.
+
+One check is not enough, because sizes jump whenever retention deletes a segment.
+"""
 COOLDOWN_CHECKS: Final = 60
 """The number of checks for which a partition is not moved again after it was copied."""
 
@@ -36,5 +39,8 @@ class WatchPolicy:
         return moves
 
     def skip(self) -> None:
-        """Records that a check was skipped because the cluster was not ready, which restarts the count of checks."""
+        """Records that a check was skipped because the cluster was not ready.
+
+        This resets the count of consecutive checks that found something to move.
+        """
         self._streak = 0

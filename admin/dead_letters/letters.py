@@ -54,11 +54,14 @@ class DeadLetter(NamedTuple):
     deliveries: str
     cause: str
     value_missing: str | None
-    """The reason why the broker could not copy the value."""
+    """If the broker could not copy the original record's value into the dead letter, the reason."""
 
     @property
     def has_copy(self) -> bool:
-        """Whether the dead letter contains the original record. If copying is off, it has neither key nor value."""
+        """Whether the dead letter contains a copy of the original record.
+
+        If copying is disabled for the group, dead letters have neither a key nor a value.
+        """
         return self.value_missing is None and (self.record.key is not None or self.record.value is not None)
 
 
@@ -91,7 +94,7 @@ class OffsetRanges:
         self.ranges[first:last] = [(start, end)]
 
     def gaps(self, start: int, end: int) -> Iterator[range]:
-        """Yields the stretches from `start` to below `end` that are not in the set."""
+        """Yields the ranges of offsets from `start` up to `end` (exclusive) that are not in this set."""
         for first, after in [*self.ranges, (end, end)]:
             if start < min(first, end):
                 yield range(start, min(first, end))
@@ -103,14 +106,16 @@ class _Progress(msgspec.Struct):
     newest_ms: int = -1
     """The highest timestamp among the dead letters that were read.
 
-    A newer record within `ranges` was not replayed: the log was truncated, and its offset was used again.
+    It detects offsets that were reused after a log truncation: a record with a later timestamp has not been replayed,
+    even if its offset is in `ranges`.
     """
 
 
 def name_progress_topic(group: str) -> str:
     """Returns the name of the topic that stores a group's replay progress.
 
-    A digest is added if the group's name is invalid for a topic, or could collide by `_` or letter case.
+    A hash is added to the name if the group's name is not a valid topic name. A hash is also added if the topic could
+    collide with that of another group, because of an underscore or letter case.
     """
     name = re.sub(r"[^a-zA-Z0-9.-]", "_", group)[:_GROUP_CHARACTERS_MAX]
     if name != group.lower() or "_" in name:
@@ -141,7 +146,10 @@ class DeadLetterQueue:
         if not self.offsets:
             raise ClientError(f"The dead letter topic {name} of group {group} does not exist")
         self.done = {each: OffsetRanges() for each in self.offsets}
-        """The offsets that need no replay: they were replayed, or have no letter of this group."""
+        """For each partition, the offsets that need no replay.
+
+        They were already replayed, or do not hold a dead letter of this group.
+        """
         self._newest_ms = dict.fromkeys(self.offsets, -1)
         self._topic_id = _topic_id(client, name)
         self._own_topic = name_progress_topic(group)
@@ -209,7 +217,10 @@ class DeadLetterQueue:
             self._newest_ms[partition] = max(self._newest_ms[partition], progress.newest_ms)
 
     def copy_shared_progress(self, producer: Producer) -> None:
-        """Copies replay progress from the shared topic to the group's own, so that the application can see it."""
+        """Copies the replay progress from the topic that all groups share to the group's own progress topic.
+
+        An application may have access only to the group's own topic.
+        """
         own = self._stored.get(self._own_topic, {})
         for partition, progress in self._stored.get(PROGRESS_TOPIC, {}).items():
             if own.get(partition) != progress and self._own_topic in self._progress_topics:

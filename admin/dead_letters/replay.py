@@ -35,7 +35,10 @@ class Origin(Enum):
     COPY = "copy"
     """The dead letter's copy of the key and value is replayed, without the original headers."""
     DUPLICATE = "duplicate"
-    """The dead letter duplicates an earlier one, since brokers write them at least once. Only the first is replayed."""
+    """The dead letter is a duplicate of an earlier one, and is not replayed.
+
+    Brokers write dead letters at least once, so duplicates can occur.
+    """
 
 
 class ReplayResult(NamedTuple):
@@ -144,9 +147,12 @@ class Replay:
 
 
 def _choose(letter: DeadLetter, original: Record | None) -> tuple[Origin | None, NewRecord | None]:
-    """Chooses whether to replay the original record, the dead letter's copy, or nothing.
+    """Chooses what to replay: the original record, the copy in the dead letter, or nothing.
 
-    After a truncation, or in a recreated topic, a different record may be at the original's offset.
+    Returns the choice and the record to send, or (None, None).
+
+    `original` is the record that is now at the original offset. It may be a different record if the log was truncated
+    or the topic was recreated, and is then not used.
     """
     copy, partition = letter.record, letter.source.partition
     if original is not None:
@@ -182,7 +188,7 @@ def find_originals(client: Client, letters: Sequence[DeadLetter]) -> Iterator[tu
 
 
 def describe_overwrites(client: Client, topics: Collection[str]) -> Iterator[str]:
-    """Yields a warning for each topic that is compacted, or may be."""
+    """Yields a warning for each topic that is or may be compacted, where a replay can overwrite a newer value."""
     effect = "a replayed record becomes the newest of its key, and may overwrite a newer value"
     for topic in sorted(topics):
         resource = Resource(TOPIC, topic)

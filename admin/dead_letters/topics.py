@@ -23,7 +23,7 @@ _POLICY = "cleanup.policy"
 class DeadLetterTopic(msgspec.Struct, kw_only=True):
     topic: str
     obstacle: str | None = None
-    """The reason why records are archived without being written to the topic."""
+    """If the dead letter topic cannot be used, the reason. Failed records are then archived without a dead letter."""
     has_leaders: bool = True
     refusal: str | None = None
     """The reason why the topic could not be checked."""
@@ -41,14 +41,20 @@ class DeadLetterTopic(msgspec.Struct, kw_only=True):
 
     @property
     def warnings(self) -> list[str]:
-        """Warnings for a command that configures this topic. They are not errors, because it may be created later."""
+        """The warnings to print when a command configures this dead letter topic.
+
+        They are not errors, because the topic may still be created later.
+        """
         if self.refusal is not None:
             return [f"the dead letter topic {self.topic} cannot be checked: {self.refusal}"]
         return [f"dead letters will be lost, because {self.problem}"] if self.problem else []
 
 
 class PlannedSettings(NamedTuple):
-    """Settings that are about to be applied. If `topic` is set, the topic will be created with those settings."""
+    """Settings that a command is about to apply: cluster settings, and those of a dead letter topic to be created.
+
+    `topic` is None if the command does not create the topic.
+    """
 
     cluster: Mapping[str, str] = {}
     topic: Mapping[str, str] | None = None

@@ -1,6 +1,7 @@
 """Checks each node of a `barnabas init` cluster at the addresses that applications use, without writing records.
 
-The administrator's own connection uses another port and a certificate, so it works while applications are locked out.
+A separate check is needed because the administrator's own connection uses another port and a certificate. That
+connection can work while applications are locked out.
 """
 
 from __future__ import annotations
@@ -58,7 +59,8 @@ class NodeHistory:
     def is_registry_due(self, status: RegistryStatus, now_s: float) -> bool:
         """Whether the node's schema registry should be checked now.
 
-        A failed check is always repeated: a cached failure would last long enough for the watcher to report it.
+        After a failed check, this is always True. Otherwise the failure would stay cached for so long that `doctor
+        --watch` would report it, even if the registry had recovered.
         """
         if status.is_running or status.is_failing or (self.registry is not None and self.registry.is_problem):
             return True
@@ -72,7 +74,8 @@ class AccessChecker:
     ) -> None:
         """Creates a checker that uses the caller's client `properties`.
 
-        A watcher passes the same `histories` to each check. A one-time check passes None.
+        `histories` keeps earlier results by node id. `doctor --watch` passes the same dictionary to every checker that
+        it creates. A one-time check passes None.
         """
         self._properties = properties
         self._is_watching = histories is not None
@@ -174,8 +177,8 @@ class AccessChecker:
     def _is_local(self, broker: Broker) -> bool:
         """Whether the broker runs on this machine.
 
-        This is always False on a machine that is not a node. There, a broker with a local address is reached through a
-        tunnel, which may not forward all ports.
+        This is always False if this machine is not a node of the cluster. On such a machine, a broker address on
+        localhost must be a tunnel, and the tunnel may not forward all ports.
         """
         return self._is_on_node and is_local_host(broker.host)
 

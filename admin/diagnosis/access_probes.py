@@ -53,7 +53,8 @@ def probe_listener(address: Address, security: Outgoing, via: Address | None = N
 def probe_registry(address: Address, tls: Callable[[], ssl.SSLContext] | None, login: str | None) -> AccessProbe:
     """Sends a health request to a schema registry, and returns the outcome.
 
-    `login` is the Authorization header, which is sent only over TLS. The registry checks itself even without it.
+    `login` is the Authorization header, which is sent only over TLS. The registry runs its health check even if the
+    request has no login.
     """
     try:
         open_connection(address, lambda: STEP_S).close()  # A firewall must not cost the long timeout.

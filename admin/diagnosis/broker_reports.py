@@ -1,6 +1,7 @@
 """Collects one broker's statuses (`protocol/extensions/node_status.py`) and the progress of its groups.
 
-The broker may run a later release. Each status and each row is read alone, and the unknown ones are kept as JSON.
+The broker may run a later release, and report values that this release does not know. So each status and each row is
+parsed separately, and the unknown ones are kept as JSON.
 """
 
 from __future__ import annotations
@@ -111,7 +112,10 @@ def _keep_unknown(broker: Broker, name: str, report: Report[Any]) -> Any:
 
 
 def _add_unknown_kind(broker: Broker, name: str, row: Any) -> bool:
-    """Records a report row of an unknown kind. Returns False if not even its basic fields can be read."""
+    """Stores a row of a broker's report as an unknown problem, because this release does not know the row's kind.
+
+    Returns False if the row cannot be stored even in that form.
+    """
     data = _format_json(row)
     try:
         if name == BACKLOGS:

@@ -120,11 +120,12 @@ class SnapshotCollector:
         is_bootstrap_generated: bool = False,
         access: AccessChecker | None = None,
     ) -> None:
-        """Prepares a collection. `pages` are HTTP addresses of nodes. `progress` receives the number of completed
-        STEPS.
+        """Prepares to collect a snapshot of the cluster.
 
-        With `is_bootstrap_generated`, the addresses come from `barnabas init` and may include replaced machines. It is
-        then enough that one of them responds.
+        `pages` are the HTTP addresses of nodes. `progress` is called with the number of completed steps, out of STEPS.
+
+        `is_bootstrap_generated` says that the `bootstrap` addresses come from `barnabas init`. They may then include
+        machines that were replaced, so it is enough that one address responds.
         """
         self._is_bootstrap_generated = is_bootstrap_generated
         self._bootstrap = bootstrap
@@ -144,7 +145,8 @@ class SnapshotCollector:
     def run(self, *, reads_rebalances: bool = True) -> Snapshot:
         """Collects and returns the snapshot.
 
-        `reads_rebalances` also reads past rebalances from `__consumer_offsets`, which costs more than all the rest.
+        If `reads_rebalances` is true, it also reads past rebalances from `__consumer_offsets`. That costs more than
+        collecting everything else.
         """
         with BrokerClients(self.snapshot, self._settings) as clients:
             if self._reach_cluster(clients):
@@ -386,9 +388,10 @@ class SnapshotCollector:
                 self.snapshot.clocks.append(Clock(of=f"broker {broker}", ahead_ms=ahead_ms, is_least=True))
 
     def _measure_lead_ms(self, client: Client, broker: Broker) -> int:
-        """Returns a lower bound for how far a broker's clock is ahead of ours.
+        """Returns a lower bound for how far a broker's clock is ahead of this machine's clock.
 
-        It uses the newest timestamp in the internal topics, which coordinators write by their own clocks.
+        The bound comes from the newest record timestamp in the internal topics, because coordinators take those
+        timestamps from their own clocks.
         """
         led = led_partitions(self.snapshot, broker.id)
         wanted = dict.fromkeys([each for each in led if each.topic in COORDINATOR_TOPICS], MAX_TIMESTAMP)

@@ -41,10 +41,10 @@ class Finding(NamedTuple):
     topic: str | None = None
     """The name of the topic, if the finding says that a topic is less durable than the cluster's default."""
     tracked_as: Kind | None = None
-    """The kind under which the watcher tracks this finding, if it differs from `kind`.
+    """The kind under which `doctor --watch` tracks this finding, if it differs from `kind`.
 
-    For example, a stuck consumer that later dies changes its `kind`. It must stay one problem, and not be reported as
-    resolved.
+    For example, if a stuck consumer later dies, the finding gets another `kind`. It is still the same problem, and must
+    not be reported as resolved.
     """
     user: str | None = None
     """The user whose requests are refused."""
@@ -86,5 +86,5 @@ def is_ignored(finding: Finding, patterns: Iterable[str]) -> bool:
 
 
 def some(names: Iterable[object]) -> str:
-    """Returns the first few names and the number of the rest."""
+    """Returns a short list of names for a message: the first few, and how many more there are."""
     return some_of(names, NAMED_MAX)

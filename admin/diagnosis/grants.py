@@ -75,7 +75,8 @@ def _suggest_for_names(denials: Sequence[Refusal], command: CommandFormatter) ->
 def _is_literal(name: str) -> bool:
     """Whether a resource name can safely be put into a suggested ACL command.
 
-    The client chooses the name, and must not get a wildcard into the administrator's command.
+    The name comes from a denied request, so the client chose it. A client must not be able to slip a wildcard into a
+    command that the administrator will run.
     """
     return len(name) < NAME_CHARACTERS_MAX and name.isprintable() and not name.endswith(WILDCARD)
 

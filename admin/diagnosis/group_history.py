@@ -62,7 +62,7 @@ class Rebalance(NamedTuple):
     generation: int
     timestamp_ms: int
     joined: list[Member] | None
-    """The members that joined. Like `left`, None if no earlier generation is known."""
+    """The members that joined. This field and `left` are None if no earlier generation is known."""
     left: list[Member] | None
     members: int
     is_harmless: bool = False
@@ -76,7 +76,8 @@ class Rebalance(NamedTuple):
 def rebalances(records: Iterable[Record]) -> Iterator[Rebalance]:
     """Yields the rebalances in a range of the log, in order.
 
-    A group with members that changes its protocol is stored anew with the same generation. That is no rebalance.
+    When a group with members switches to another rebalance protocol, the coordinator writes the group again with the
+    same generation. This does not count as a rebalance.
     """
     latest: dict[str, Rebalance] = {}
     for each in _read_generations(records):

@@ -32,7 +32,10 @@ class Area(Enum):
 
 
 class Urgency(Enum):
-    """The severity of a kind's findings, and whether the watcher sends them. It sends all but notes."""
+    """The severity of a kind of finding, and whether `doctor --watch` sends an alert for it.
+
+    It sends alerts for everything except plain notes.
+    """
 
     CRITICAL = "critical"
     WARNING = "warning"
@@ -43,7 +46,10 @@ class Urgency(Enum):
     It is not a warning, because that would change the exit code of plain `doctor`, on which scripts rely.
     """
     NOTE_SENT_AFTER_INIT = "note, sent after `init`"
-    """A note that `doctor --watch` sends only if the finding's `topic` is set, as in a cluster from `barnabas init`."""
+    """A note that `doctor --watch` sends as an alert only if the finding's `topic` is set.
+
+    That is the case in a cluster from `barnabas init`.
+    """
     NOTE = "note"
 
 
@@ -91,7 +97,10 @@ _LAST_RANK: Final = 1_000_000
 
 
 def find_kind(name: str, like: Kind) -> Kind:
-    """Returns the kind with the name that a node reported. An unknown name gets the attributes of `like`."""
+    """Returns the kind of finding with this name, which a node has reported.
+
+    If this release does not know the name, the result is a new kind with the attributes of `like`.
+    """
     if name in KINDS:
         return KINDS[name]
     kind = Kind(name)

@@ -1,4 +1,4 @@
-"""Reads a broker's listeners through the bootstrap address, for advice about an advertised address that is wrong."""
+"""Reads a broker's listeners through the bootstrap address, to advise on fixing a wrong advertised address."""
 
 from __future__ import annotations
 

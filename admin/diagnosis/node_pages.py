@@ -74,7 +74,10 @@ class NodePages:
         self._addresses = addresses
 
     def of(self, broker: int) -> dict[str, Any]:
-        """Returns the facts of a broker's node; empty if it is not Barnabas or is unreachable."""
+        """Returns the contents of a broker's `/diagnosis` page.
+
+        Empty if the broker is unreachable or is not Barnabas.
+        """
         if self._addresses:
             pages = (node_page(address) for address in self._addresses)
             return next((each.facts for each in pages if each is not None and each.facts.get("node") == broker), {})
@@ -89,7 +92,10 @@ class NodePages:
 
 
 def own_page(broker: int, host: str, configs: Mapping[str, str]) -> NodePage | None:
-    """Returns a Barnabas broker's page, if its settings name a reachable address. `host` is its advertised host."""
+    """Fetches a Barnabas broker's `/diagnosis` page from the HTTP address in its settings, `configs`.
+
+    Returns None if there is no such address or it is unreachable. `host` is the broker's advertised host.
+    """
     port, bound = int(configs.get("metrics.port") or 0), configs.get("metrics.host", "")
     is_local = bound.startswith(LOCAL)
     if port <= 0 or (is_local and not is_local_host(host)):

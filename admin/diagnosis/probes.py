@@ -36,7 +36,11 @@ STEP_S: Final = 3.0
 def probe_all(
     addresses: Sequence[Address], settings: Settings, kept: dict[Address, Connection] | None = None
 ) -> dict[Address, Probe]:
-    """Probes the addresses concurrently. With `kept`, the connections that work stay open, and the caller owns them."""
+    """Probes the addresses concurrently.
+
+    If `kept` is given, the working connections are stored in it instead of being closed, and the caller must close
+    them.
+    """
     if not addresses:
         return {}
     addresses = list(dict.fromkeys(addresses))
@@ -149,7 +153,10 @@ def _no_connection(error: OSError) -> Outcome:
 
 
 def _speaks_tls(address: Address) -> bool:
-    """Whether a TLS handshake starts. An alert counts too, since only a TLS peer sends one."""
+    """Whether the peer at the address answers a TLS handshake.
+
+    A TLS alert counts as an answer, because only a TLS peer sends one.
+    """
     try:
         _handshake(address).close()
         return True

@@ -67,9 +67,10 @@ def _describe_down_nodes(findings: Sequence[Finding], snapshot: Snapshot) -> Pro
 
 
 def _list_last_resorts(findings: Sequence[Finding]) -> list[str]:
-    """Returns the last-resort advice of the most severe findings that have any.
+    """Returns the advice for the case that the failed nodes never come back (`Finding.last_resort`).
 
-    Advice from milder findings could be wrong: a node cannot be replaced while its partitions are offline.
+    Of the findings that have such advice, only the most severe are used. Advice from milder findings could be wrong:
+    for example, a node cannot be replaced while its partitions are offline.
     """
     found = [each for each in findings if each.last_resort]
     return list(dict.fromkeys(each.last_resort for each in found if each.severity is found[0].severity))

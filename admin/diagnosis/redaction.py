@@ -14,7 +14,7 @@ from config.broker_changes import find_broker_key
 from config.definition import HIDDEN
 
 SHORTEST: Final = 4
-"""Shorter secrets are not searched for in text, because they would match everywhere."""
+"""The minimum length of a secret that is searched for in text. A shorter one would match everywhere."""
 HARMLESS: Final = frozenset(
     {
         "bootstrap.servers",
@@ -40,7 +40,10 @@ _QUOTED: Final = r"""(?:"(?:[^"\\\n]|\\.)*"?|'(?:[^'\\\n]|\\.)*'?)"""
 _SUSPICIOUS: Final = (
     "pass", "pwd", "secret", "credential", "token", "jaas", "salt", "key", "user_", "bearer", "basic", "eyj", "://",
 )  # fmt: skip
-"""Substrings that a line must contain for any secret pattern to match. Most log lines thus skip the patterns."""
+"""A quick filter: a line can match a pattern of secrets only if it contains one of these substrings.
+
+Most log lines contain none, and so skip the slower patterns.
+"""
 _PATTERNS: Final = (
     # A setting, up to the closing quote or else the end of the line, because passwords may contain spaces.
     (rf"""(?i)({_SECRET}[\w.-]*["']?\s*[=:]\s*)(?:{_QUOTED}|[^\s"'].*)""", rf"\1{HIDDEN}"),

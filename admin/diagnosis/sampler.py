@@ -192,7 +192,10 @@ def _share_positions(
 
 
 def _positions_of(client: Client, broker: int, groups: list[str]) -> dict[str, dict[TopicPartition, int]]:
-    """Returns the offsets of the groups of one coordinator, omitting those that it returns an error for."""
+    """Returns the committed offsets of `groups`, which all have `broker` as their coordinator.
+
+    A group for which the broker returns an error is left out.
+    """
     make = OffsetFetchRequest.OffsetFetchRequestGroup
     try:
         request = OffsetFetchRequest(groups=[make(group_id=group, topics=None) for group in groups])

@@ -1,4 +1,7 @@
-"""Collects the facts that decide whether a topic with several replicas on one machine depends on that machine."""
+"""Collects details about topics that have several replicas of a partition on one machine.
+
+`doctor` needs them to decide whether such a topic would survive the loss of that machine.
+"""
 
 from __future__ import annotations
 

@@ -38,7 +38,7 @@ _STATUS_FIELDS: Final[dict[Status[Any], str]] = {
     node_status.REFUSALS: "refusals",
     node_status.CLUSTER_FILE: "cluster_file",
 }
-"""The field of `Broker` that holds each status in the released snapshot format.
+"""Maps each broker status to the field of `Broker` that holds it, as earlier releases wrote snapshots.
 
 Newer statuses have no field of their own, and are stored in `Broker.statuses`.
 """
@@ -179,7 +179,10 @@ class OpenAccess(Enum):
 
 
 class UnknownProblem(Struct):
-    """A refusal or backlog that a broker reports as a problem, in a form that this release cannot read."""
+    """A problem that a broker of a later release reports, in a form that this release cannot read.
+
+    It concerns either refused requests or a group's backlog.
+    """
 
     kind: str
     data: str
@@ -241,7 +244,8 @@ class Broker(Struct):
     def read_status(self, status: Status[T]) -> T | None:
         """Returns a status that the broker reported.
 
-        If the broker did not report it, the result is None, or the field's default for a status that has its own field.
+        If the broker did not report the status, the result is normally None. But a few statuses are stored in a field
+        of their own, and the result is then that field's default.
         """
         if status in _STATUS_FIELDS:
             value: T | None = getattr(self, _STATUS_FIELDS[status])
@@ -262,7 +266,7 @@ class Partition(Struct):
     replicas: list[int]
     isr: list[int]
     heirs: list[int] = []
-    """The eligible leader replicas (ELR), if the partition has no leader and an empty ISR."""
+    """The eligible leader replicas (ELR). Collected only if the partition has no leader and an empty ISR."""
     size_bytes: int = 0
     """The size of the partition's largest replica, as far as brokers report it."""
     target_replicas: list[int] = []
@@ -305,7 +309,7 @@ class Quorum(Struct):
 
 
 class Clock(Struct):
-    """The offset of another clock from the local one; negative if it is behind."""
+    """How far another machine's clock is ahead of this machine's clock. The value is negative if it is behind."""
 
     of: str
     ahead_ms: int
@@ -339,14 +343,14 @@ class Group(Struct):
 
     id: str
     generations: int = 0
-    """The number of new generations in the last `minutes`."""
+    """How often the group has rebalanced recently. The field `minutes` has the length of that period."""
     minutes: float = 0.0
     quiet_s: float = 0.0
-    """The time since the group's last new generation."""
+    """The time since the group's last rebalance ended."""
     rebalancing_s: float | None = None
-    """The time since its last rebalance began, if the coordinator reports it."""
+    """The time since the group's last rebalance began, if the coordinator reports it."""
     states: list[str] = []
-    """The group's states, sampled repeatedly over `seconds`."""
+    """The group's state at each of several consecutive samples. The field `seconds` says how long the sampling took."""
     seconds: float = 0.0
     why: str = ""
     """The reason for the last rebalance, if the coordinator reports it."""
@@ -369,7 +373,7 @@ class Snapshot(Struct):
     controllers: list[int] = []
     """The registered controllers. Only Barnabas reports them."""
     no_quorum: str = ""
-    """The error of DescribeQuorum, if the cause is that the quorum has no leader."""
+    """The error message of DescribeQuorum, if the request failed because the quorum has no leader."""
     clocks: list[Clock] = []
     descriptors: list[Descriptors] = []
     unusable_logs: list[UnusableLog] = []

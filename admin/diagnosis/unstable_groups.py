@@ -81,7 +81,10 @@ def _list_groups(client: Client, brokers: list[int]) -> list[ListGroupsResponse.
 def _watch_unstable(
     client: Client, brokers: list[int], listed: list[ListGroupsResponse.ListedGroup]
 ) -> dict[str, tuple[list[str], float]]:
-    """Watches the groups that are rebalancing or not ready, until all are stable or LOOK_S has passed."""
+    """Polls the groups that are rebalancing or not ready, until all are stable or LOOK_S has passed.
+
+    Returns for each of these groups the states that were seen, and for how many seconds it was polled.
+    """
     watched = {each.group_id: [each.group_state] for each in listed if each.group_state in _WATCHED}
     watched = dict(list(watched.items())[:LOOKED_AT_MAX])
     begun_s = time.monotonic()

@@ -20,7 +20,9 @@ class Check(NamedTuple):
     gaps: frozenset[str] | None = frozenset()
     """The brokers and parts that could not be checked; None stands for the whole cluster."""
     undecided: frozenset[FindingKey] = frozenset()
-    """The problems that can be neither confirmed nor ruled out yet, because a node has too little history."""
+    """The problems that can be neither confirmed nor ruled out yet, because a node has not collected data for long
+    enough.
+    """
     situation: Situation = Situation()
 
 

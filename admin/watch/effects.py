@@ -26,7 +26,10 @@ class Situation(NamedTuple):
     effect: Effect = Effect.UNKNOWN
     hosts: Mapping[int, str] = {}
     down: frozenset[int] = frozenset()
-    """The nodes that do not respond, if the quorum has no leader and so cannot fence them. Otherwise empty."""
+    """The nodes that do not respond.
+
+    This is filled only while the quorum has no leader, because the controller cannot fence them then.
+    """
 
     def summarize(self, findings: Sequence[Finding]) -> str:
         """Returns a headline for sorted findings: their causes and the effect on applications.
@@ -96,7 +99,7 @@ def _find_effect(snapshot: Snapshot, findings: Sequence[Finding], down: frozense
 def _stops_writes(finding: Finding) -> bool:
     """Whether a finding means that a node's partitions reject writes.
 
-    A warning, like a closed controller port, does not.
+    Only critical findings do. A warning, such as that of an unreachable controller port, does not.
     """
     return finding.kind.impact is Impact.NODE_UNUSABLE and finding.severity is Severity.CRITICAL
 

@@ -43,11 +43,16 @@ class Notification(NamedTuple):
     effect: str = ""
     """What the findings mean for applications, and their cause."""
     is_undecided: bool = False
-    """Whether the first check found a problem that has not yet lasted long enough to be reported."""
+    """Whether the first check of `doctor --watch` found a problem that has not yet lasted long enough to be
+    reported.
+    """
 
     @property
     def title(self) -> str:
-        """The message's one-line title. It contains no name that an application can choose."""
+        """The message's one-line title.
+
+        It never contains a name that an application can choose, such as a topic or group.
+        """
         count = len(self.findings) + len(self.unchecked)
         problems = pluralize(count, "problem")
         result = f"finds {problems if count else 'no problem'}"

@@ -1,4 +1,7 @@
-"""The queue and the thread of one receiver, so that a failing receiver delays neither the checks nor the others."""
+"""Delivers the messages of `doctor --watch` to one receiver, such as a webhook, from a queue and a thread of its own.
+
+So a failing receiver delays neither the checks nor the other receivers.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,7 @@ QUEUED_MAX: Final = 100
 FIRST_RETRY_S: Final = 1.0
 LONGEST_RETRY_S: Final = 300.0
 ATTEMPTS_BEFORE_NEXT: Final = 10
-"""How many failed attempts a message gets before a newer one replaces it.
+"""How often a message may fail before it is dropped in favour of a newer one.
 
 The receiver may be rejecting only this one message. Little is lost, because each message lists all current problems.
 """
@@ -38,7 +41,8 @@ class Outbox:
     def is_idle(self) -> bool:
         """Whether nothing is queued or being delivered.
 
-        After `send`, this means that the newest message has arrived, because it is retried indefinitely.
+        After `send`, True means that the newest message was delivered, because the newest message is retried until it
+        succeeds.
         """
         with self._changed:
             return not self._is_busy and not self._queue

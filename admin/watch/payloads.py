@@ -45,7 +45,10 @@ def choose_format(url: SplitResult) -> str:
 
 
 def build_query(url: SplitResult) -> str:
-    """Returns the webhook's query string. Discord gets `wait=true`, or it confirms a message before storing it."""
+    """Returns the query string for a webhook request.
+
+    For Discord it adds `wait=true`, without which Discord confirms a message before it has stored it.
+    """
     if choose_format(url) == "discord" and not _read_parameter(url, ("wait",)):
         return "&".join(filter(None, (url.query, "wait=true")))
     return url.query
@@ -116,9 +119,9 @@ def _format_code_block(notification: Notification, limit: int) -> str:
 
 
 def _shorten(text: str, limit: int) -> str:
-    """Cuts a text to `limit` bytes, ending with a notice.
+    """Shortens a text to `limit` bytes, and ends it with a notice that it was shortened.
 
-    Bytes are a safe measure however a service counts characters.
+    Chat services count characters in different ways, and a limit in bytes is safe for all of them.
     """
     data = text.encode()
     return text if len(data) <= limit else data[: limit - len(CUT_NOTICE)].decode(errors="ignore") + CUT_NOTICE

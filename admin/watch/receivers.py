@@ -1,4 +1,7 @@
-"""Delivers one message to a command or a URL. Either may contain secrets, so errors never quote them."""
+"""Delivers one message of `doctor --watch` to a shell command or a URL.
+
+The command or the URL may contain secrets, so error messages never quote them.
+"""
 
 from __future__ import annotations
 

@@ -20,7 +20,7 @@ from admin.watch.notification import Event, Notification
 
 REMINDER_S: Final = 86_400.0
 HOLD_FACTORS: Final = {kinds.GROUP_REBALANCES: 5}
-"""For some kinds of findings, a factor on the time that they must last before they are reported.
+"""For some kinds of findings, a multiplier for the time that a problem must last before it is reported.
 
 Group rebalances get more time, because a rolling deployment of many consumers takes longer than a node restart.
 """
@@ -50,7 +50,8 @@ class _Problem:
     def order(self) -> tuple[bool, bool, int, bool]:
         """The problem's sort key in a message.
 
-        Node faults come first, as they can cause all others. New problems are next, because chats cut long messages.
+        Node faults come first, because they can cause all other problems. New problems are next, because chat services
+        truncate long messages.
         """
         finding = self.finding
         is_of_node = finding.kind.is_of_node
@@ -76,13 +77,19 @@ class ProblemTracker:
 
     @property
     def has_only_warnings(self) -> bool:
-        """Whether no problem is critical, apart from those that the last check has ruled out."""
+        """Whether none of the current problems is critical.
+
+        A problem that was absent in the last check is not counted.
+        """
         current = (each for each in self._problems.values() if each.absent_since_s is None)
         return all(each.finding.severity is not Severity.CRITICAL for each in current)
 
     @property
     def needs_rebalances(self) -> bool:
-        """Whether the next check must read past rebalances. That is done rarely, unless a group keeps rebalancing."""
+        """Whether the next check must read past rebalances from `__consumer_offsets`.
+
+        Checks do this only occasionally, unless a group keeps rebalancing.
+        """
         is_suspected = any(each.finding.kind == kinds.GROUP_REBALANCES for each in self._problems.values())
         return is_suspected or self._checks % CHECKS_PER_REBALANCE_READ == 0
 
@@ -160,10 +167,10 @@ class ProblemTracker:
 
 
 def _is_hidden(problem: _Problem, check: Check) -> bool:
-    """Whether the check may have missed the problem because it could not see everything.
+    """Whether `check` may have missed a known problem because it could not examine the whole cluster.
 
-    Something that cannot be checked is normally reported as a problem itself. If the check reports no problems at all,
-    the user is ignoring that gap with `--ignore`, so it hides nothing.
+    A part of the cluster that cannot be examined is normally reported as a problem itself. So if the check reports no
+    problems at all, the user has excluded that part with `--ignore`, and the check counts as complete.
     """
     if check.gaps is None:
         return problem.gaps is not None

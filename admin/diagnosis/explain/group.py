@@ -93,7 +93,7 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     It need not be the last rebalance: in a cooperative group, one new member causes two.
     """
     generations_seen: int = 0
-    """The number of rebalances in the log since `seen_since_ms`."""
+    """The number of the group's rebalances that `__consumer_offsets` shows since `seen_since_ms`."""
     seen_since_ms: int | None = None
     reason: str | None = None
     """The rebalance reason, which only a Barnabas coordinator reports."""
@@ -111,10 +111,10 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     type: str | UnsetType = UNSET
     """The group's type.
 
-    It is unset for consumer groups, as are `protocol`, `shares`, `dead_letter_topic` and `tasks`.
+    For consumer groups, this field is unset, and so are `protocol`, `shares`, `dead_letter_topic` and `tasks`.
     """
     protocol: str | UnsetType = UNSET
-    """The protocol type of a classic group that reads no topics."""
+    """For a classic group that reads no topics, its protocol type, such as `connect`."""
     shares: list[queue.SharePartitionFacts] | UnsetType = UNSET
     dead_letter_topic: DeadLetterTopic | UnsetType = UNSET
     tasks: streams.StreamsFacts | UnsetType = UNSET

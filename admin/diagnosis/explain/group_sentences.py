@@ -118,7 +118,10 @@ def _describe_lag(facts: GroupFacts) -> Iterator[str]:
 
 
 def _describe_state(lag: Lag, facts: GroupFacts) -> str:
-    """Describes who reads a lagging partition, and how. Partitions with the same text share one sentence."""
+    """Returns text that describes the consumer of a lagging partition and its progress.
+
+    The caller lists partitions that get the same text in one sentence.
+    """
     if lag.is_held_back and not lag.has_moved:
         return "all of them are behind an open transaction"
     if lag.reader is None:

@@ -56,14 +56,14 @@ class LockTimeout(msgspec.Struct, kw_only=True):
     max_records: int
     """How many records the worker had asked for in that fetch."""
     is_strict: bool
-    """Whether the leader now gives workers no more records than they ask for."""
+    """Whether the partition's leader now limits each fetch to the number of records that the worker asks for."""
     lock_ms: int | None = None
     lock_limit_ms: int | None = None
     """The longest lock duration that the leader allows. Like `lock_ms`, None if the user may not see it."""
 
 
 class SharePartitionFacts(msgspec.Struct, kw_only=True):
-    """The group's state in one partition."""
+    """A share group's state in one partition."""
 
     partition: str
     start_offset: int | None
@@ -136,7 +136,7 @@ def _add_flight(share: SharePartitionFacts, reported: Mapping[str, Any] | None, 
 def sentences(group: str, shares: list[SharePartitionFacts], *, lists_jobs: bool = True) -> Iterator[str]:
     """Yields the sentences that explain a share group's backlog.
 
-    Without `lists_jobs`, only stalled partitions are described individually.
+    If `lists_jobs` is false, only the stalled partitions get sentences of their own.
     """
     left = [each for each in shares if each.records or each.runs]
     unknown = [each.partition for each in shares if each.records is None]
@@ -231,7 +231,8 @@ def _explain_timeout(group: str, partition: str, timeout: LockTimeout) -> str:
 def _advise_longer_lock(group: str, lock_ms: int | None, limit_ms: int | None) -> Iterator[str]:
     """Yields advice on raising a share group's record lock duration.
 
-    Brokers reject a duration above their limit, and a worker leaves the group if it does not poll in time.
+    The advice considers two limits. Brokers reject a lock duration above `limit_ms`. And a worker leaves the group if
+    it does not poll within max.poll.interval.ms.
     """
     if lock_ms is None or limit_ms is None:
         yield (

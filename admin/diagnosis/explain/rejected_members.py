@@ -31,7 +31,7 @@ class RejectedMember(msgspec.Struct, kw_only=True):
 def collect_facts(client: Client, group: str, coordinator: int | None = None) -> list[RejectedMember]:
     """Returns the members that a group has recently rejected, latest first.
 
-    Apache Kafka reports none, and Barnabas only to users who may alter the cluster.
+    Apache Kafka does not report rejected members. Barnabas reports them only to users who may alter the cluster.
     """
     try:
         broker = Resource(BROKER, str(client.coordinator(group).id if coordinator is None else coordinator))

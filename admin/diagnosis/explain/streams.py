@@ -56,7 +56,8 @@ def collect_facts(group: Group, topology: Topology, status: str | None) -> Strea
 def why_not_ready(topology: Topology, status: str | None = None) -> str:
     """Returns the likely reason why a streams group is not ready.
 
-    Kafka's protocol tells only members, so without `status` the reason is inferred from which topics exist.
+    `status` is the reason that the coordinator gave, if known. Kafka's protocol sends it only to the group's members.
+    Without it, the reason is inferred from which of the topology's topics exist.
     """
     if missing := topology.missing(topology.sources):
         create = command("topic", "create", names=missing[:1])

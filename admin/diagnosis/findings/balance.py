@@ -23,7 +23,10 @@ ABOVE_MEAN: Final = 1.25
 It is well above the tolerance of `cluster rebalance`, so that the finding does not come and go.
 """
 _MEASURES: Final = (("bytes", 100_000_000), ("replicas", 10), ("leaders", 10))
-"""The fields of `Load` to compare, each with the least excess over the mean that is reported."""
+"""The measures by which brokers are compared.
+
+Each is (field of `Load`, how far a broker must at least be above the mean to be reported).
+"""
 
 
 def find(snapshot: Snapshot) -> Iterator[Finding]:
@@ -77,7 +80,8 @@ def _problems(loads: dict[int, Load]) -> dict[str, tuple[float, str]]:
 def _layout(snapshot: Snapshot) -> Layout:
     """Builds the rebalance planner's input from a snapshot.
 
-    Each broker counts as one unlimited log directory, because `cluster rebalance` reports the limits of disks.
+    Each broker is modelled as one log directory of unlimited size. Disk limits are ignored here, because `cluster
+    rebalance` reports them itself.
     """
     hosts = list_hosts(snapshot)
     brokers = {

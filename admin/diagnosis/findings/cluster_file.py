@@ -13,9 +13,9 @@ from admin.diagnosis.snapshot import Snapshot
 from protocol.extensions.apply_status import ApplyState, ApplyStatus
 
 PENDING_MS: Final = 120_000
-"""How long a cluster file may stay unapplied without being a problem.
+"""How long a broker's cluster file may stay unapplied before this is reported.
 
-It is briefly pending at each start, and between an edit and `barnabas apply`.
+A short delay is normal at each start, and between an edit of the file and `barnabas apply`.
 """
 _REMEDIES: Final = {
     ApplyState.APPLIED: "if this cluster needs them, set authorizer.class.name, and apply it again",

@@ -1,6 +1,7 @@
-"""Reports replicas that have different records.
+"""Reports partitions whose replicas have different records at the same offset.
 
-It does not recommend which to keep, because the majority may be wrong: two reverted disks outnumber the intact one.
+It does not recommend which replica to keep, because the majority may be wrong. For example, two disks that were
+restored to an older state outnumber the one intact disk.
 """
 
 from __future__ import annotations

@@ -36,9 +36,10 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def find_undecided(snapshot: Snapshot) -> Iterator[FindingKey]:
-    """Yields the key of a disk-filling finding for each log directory that has no forecast yet.
+    """Yields the finding key for "this disk will soon be full", for each log directory where that is unknown.
 
-    A broker has no forecast for up to a day after a restart, so the problem can be neither found nor ruled out.
+    A broker has no forecast of its disk usage for up to a day after a restart. Until then, the problem can be neither
+    confirmed nor ruled out.
     """
     for broker in snapshot.brokers:
         for each in broker.log_dirs:

@@ -25,7 +25,10 @@ from protocol.extensions.node_status import HOSTS
 from protocol.features import KRAFT_VERSION
 
 MACHINES_MIN: Final = 3
-"""The fewest machines that can tolerate the loss of any one. In smaller clusters, these findings are only notes."""
+"""The fewest machines with which a cluster can tolerate the loss of any one machine.
+
+In a smaller cluster, the findings about machine loss are notes instead of warnings.
+"""
 _UNAVOIDABLE: Final = Allowances(single_replica=True, min_isr_equals_replicas=True)
 """The risks that this check ignores: no replica placement fixes them, and they have findings of their own."""
 

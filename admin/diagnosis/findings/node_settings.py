@@ -1,4 +1,4 @@
-"""Checks the nodes' settings for retention and durability: all must agree, and the owner must have chosen them."""
+"""Checks that all nodes have the same retention and durability settings, and that the operator has chosen them."""
 
 from __future__ import annotations
 
@@ -59,7 +59,10 @@ def _find_difference(snapshot: Snapshot, key: str, kind: kinds.Kind, consequence
 
 
 def _format_setting(broker: Broker, key: str) -> str | None:
-    """Returns a broker's setting as `name=value`, under the synonym that is in effect; None if it has none."""
+    """Returns a broker's setting as `name=value`, or None if the broker has no value for it.
+
+    If the setting has synonyms, `name` is the one that is in effect.
+    """
     names = [each.name for each in list_synonyms(key) if each.name in broker.configs]
     return f"{names[0]}={broker.configs[names[0]]}" if names else None
 

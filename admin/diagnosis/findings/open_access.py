@@ -1,4 +1,4 @@
-"""Reports the nodes of `barnabas init` whose settings let everyone in."""
+"""Reports nodes whose settings give everyone access, in a cluster that `barnabas init` has set up."""
 
 from __future__ import annotations
 

@@ -86,9 +86,10 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _has_note(key: RefusalKey) -> bool:
-    """Whether even a single refusal of this kind is reported as a note: an ACL denial, or a rejected group member.
+    """Whether a single refused request of this kind is already reported, as a note.
 
-    A fenced static member is the exception, because fencing is normal when its successor starts before it stops.
+    This is True for ACL denials and for rejected group members. It is False for a fenced static member, because fencing
+    is normal when a new instance starts before the old one stops.
     """
     return key.kind is RefusalKind.DENIAL or find_member_cause(key) not in (None, MemberCause.INSTANCE_ID_FENCED)
 

@@ -149,7 +149,10 @@ def _recover_records(case: Case) -> str:
 
 
 def _keep_one_history(case: Case) -> str:
-    """Returns the remedy for replicas that a repair found to differ, while it is unknown which ones they are."""
+    """Returns the remedy for a partition in which a repair has found differing replicas.
+
+    It is used while the brokers that have those replicas are still unknown.
+    """
     return join_steps(
         advise("compare the replicas", case.command("cluster", "scrub")),
         advise(
@@ -242,7 +245,9 @@ REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], str]]]] = {
 }
 assert REMEDIES.keys() == set(Reason)
 _BLOCKED_IN_0_3: Final = "readers of this replica stop at"
-"""The text by which brokers of release 0.3 report that readers of a replica are blocked."""
+"""The phrase in a report from a broker of release 0.3 which shows that consumers cannot read past some offset of a
+replica.
+"""
 _OF_LATER_RELEASE: Final = (Severity.WARNING, lambda case: f"search the log of broker {case.broker} for 'Safeguard'")
 
 

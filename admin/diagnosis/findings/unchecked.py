@@ -34,7 +34,10 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _describe_gaps(broker: Broker) -> Finding:
-    """Returns one finding for all parts that could not be collected from a broker, as a hung broker fails most."""
+    """Returns one finding that lists everything that could not be collected from a broker.
+
+    Separate findings would be repetitive, because most requests to a hung broker fail.
+    """
     return Finding(
         kinds.NOT_LOOKED_AT,
         Severity.NOTE,

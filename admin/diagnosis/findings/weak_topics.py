@@ -1,8 +1,10 @@
-"""Finds topics in a `barnabas init` cluster that are less durable than its defaults, unless they were accepted.
+"""Finds topics that are less durable than the defaults of a cluster from `barnabas init`.
 
-Each topic has its own finding, so that the watcher reports a new one while others remain. If the nodes have different
-defaults, the weakest counts. A node that joins already defaults to three replicas, but topics are not expected to have
-three until `cluster grow` has run.
+A topic is not reported if the operator has accepted its lower durability. Each topic has its own finding, so that
+`doctor --watch` reports a new topic while others are still listed.
+
+If the nodes have different defaults, the weakest is used. A node that has just joined already defaults to three
+replicas, but topics are not expected to have three until `cluster grow` has run.
 """
 
 from __future__ import annotations
@@ -53,9 +55,11 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def count_promised_replicas(snapshot: Snapshot) -> int:
-    """Returns the replication factor that topics should have: the lowest default, capped by the number of brokers.
+    """Returns the replication factor that topics should have.
 
-    Brokers that are down count too, so that a restart neither raises nor clears a finding.
+    This is the lowest default.replication.factor among the brokers, but at most the number of brokers.
+
+    Brokers that are down are counted too, so that restarting a broker neither raises nor clears a finding.
     """
     return min(min(_read_numbers(snapshot, "default.replication.factor"), default=1), len(snapshot.brokers))
 
@@ -70,9 +74,9 @@ def _read_numbers(snapshot: Snapshot, key: str) -> list[int]:
 
 
 def _find_missing_minimum(snapshot: Snapshot, defaults: _Defaults) -> Iterator[Finding]:
-    """Reports a cluster of three or more replicas in which barnabas.topic.min.replicas is not set.
+    """Reports that barnabas.topic.min.replicas is not set, if the cluster's topics default to three or more replicas.
 
-    Older releases did not set it. An explicit value of 1 is not reported.
+    Older releases did not set this key. An explicit value of 1 is not reported.
     """
     if defaults.replicas >= _GROWN_REPLICAS and any(MIN_REPLICAS in each.default_keys for each in snapshot.brokers):
         yield Finding(
