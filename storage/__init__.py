@@ -14,8 +14,9 @@ How the log survives a crash:
 - Appends stop before the disk is full, so that metadata and checkpoints can still be written (disk_space.py).
 - A failed sync is never tried again: the directory stays offline until the node restarts. Recovery then writes the
   unsynced data again, and reads it back from the disk (rewrite.py).
-- New files and renames are durable with the next flush of their directory, and so is the topic's id of a new log. A log
-  with records but without that id was never flushed before an unclean shutdown, and is renamed as stray, as in Kafka.
+- New files and renames are durable with the next flush of their directory, and so is the file with a new log's topic
+  id. So a log that has records but no topic id was never flushed before an unclean shutdown. It is renamed as stray, as
+  in Kafka.
 - Checkpoints are written under a temporary name, synced and renamed. They are never newer than the log.
 - A clean shutdown flushes and closes all logs, writes the checkpoints, then `.kafka_cleanshutdown`. The next start
   removes that mark before it touches a log.

@@ -34,7 +34,7 @@ class RunStart(NamedTuple):
 
 
 class IndexState(NamedTuple):
-    """The state of the segment that decides its next index entries."""
+    """The values of a segment from which its next offset index and time index entries are computed."""
 
     interval_bytes: int
     last_indexed_position: int
@@ -53,9 +53,8 @@ class BatchRun(NamedTuple):
     next_offset: int
     max_timestamp: int
     last_indexed_position: int
-    """The file position of the segment's last indexed batch, once these batches are appended.
-
-    `segment_max_timestamp` and `offset_of_max_timestamp` also describe the segment after the append.
+    """The file position of the segment's last batch that has an index entry, after this run has been appended.
+    Likewise, `segment_max_timestamp` and `offset_of_max_timestamp` are the segment's values after the append.
     """
     segment_max_timestamp: int
     offset_of_max_timestamp: int

@@ -41,10 +41,11 @@ class BatchLocation(NamedTuple):
 
 
 def find_batch(file: File, position: int, end: int, offset: int, wait: bool, name: str) -> BatchLocation | None:
-    """Finds the first batch that ends at or after `offset`, from the one at `position` on; None if there is none.
+    """Finds the first batch that ends at or after `offset`, searching from the batch at file position `position`.
+    Returns None if there is none.
 
-    Without `wait`, BlockingIOError is raised instead of waiting for the disk. Raises ApiError(CORRUPT_MESSAGE) where
-    one batch does not lead to the next; `name` is for the error.
+    If `wait` is False, raises BlockingIOError instead of waiting for the disk. Raises ApiError(CORRUPT_MESSAGE) if a
+    batch's length does not lead to another batch. `name` identifies the file in that error.
     """
     while position < end:
         size = min(_SEARCH_BYTES, end - position)
@@ -98,11 +99,13 @@ def end_of_batches(file: File, position: int, end: int, next_offset: int) -> tup
 
 
 def end_of_first_record(file: File, position: int, end: int, offset: int, wait: bool) -> int | None:
-    """Returns the end position of the first batch from `position` on that certainly has a record at or after `offset`.
+    """Finds the first batch that is sure to contain a record at or after `offset`, and returns the file position where
+    that batch ends.
 
-    Returns None if no such batch ends by `end`. Without `wait`, it raises BlockingIOError instead of waiting for the
-    disk. Transaction markers near `position` do not count as records. Later markers do, which limits the search if
-    compaction has left a long run of them.
+    The search covers the file positions from `position` to `end`, and returns None if it finds no such batch.
+    Transaction markers do not count as records in the first `_SEARCH_BYTES`. Beyond that they do, which keeps the
+    search short if compaction has left a long run of markers. If `wait` is False, raises BlockingIOError instead of
+    waiting for the disk.
     """
     markers_end = position + _SEARCH_BYTES
     while end - position >= HEADER_BYTES:
@@ -128,8 +131,10 @@ def end_of_first_record(file: File, position: int, end: int, offset: int, wait: 
 
 
 def find_last_gap(batches: Buffer, next_offset: int) -> int:
-    """Returns the offset of the last batch that does not continue the one before it; 0 if all do. The batches must be
-    whole, valid and of the current format. The first is expected at `next_offset`."""
+    """Returns the base offset of the batch that follows the last offset gap in `batches`, or 0 if there is no gap.
+
+    The first batch is expected at `next_offset`. The batches must be whole, valid and of the current format.
+    """
     position = gap_end = 0
     while position < len(batches):
         base_offset, length, _, _, _, _, delta = _BATCH_PREFIX.unpack_from(batches, position)
@@ -141,10 +146,10 @@ def find_last_gap(batches: Buffer, next_offset: int) -> int:
 
 
 def batches_of(file: File, position: int, end: int, name: str) -> Iterator[RecordBatch]:
-    """Yields the batches from `position` on, where one must start. Raises ApiError(CORRUPT_MESSAGE) where they break
-    off; `name` is for the error.
+    """Yields the batches between the file positions `position` and `end`. A batch must start at `position`.
 
-    A batch's `position` is its place in the file.
+    Each batch's `position` attribute is its position in the file. Raises ApiError(CORRUPT_MESSAGE) at bytes that are
+    not a whole batch. `name` identifies the file in that error.
     """
     chunk_bytes = 2 * _SEARCH_BYTES  # Many callers need only the first few batches.
     while position < end:

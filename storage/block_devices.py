@@ -1,4 +1,4 @@
-"""Tells whether two folders are on one disk, so that one failure loses both."""
+"""Detects whether two folders are on the same disk, in which case one disk failure would destroy both."""
 
 from __future__ import annotations
 
@@ -45,7 +45,9 @@ def _find_block_device(source: str, root: Path) -> Path:
 
 
 def _find_whole_disks(block: Path) -> set[str]:
-    """Follows partitions, LVM, encryption and software RAID down to the disks."""
+    """Returns the physical disks that a block device is stored on, looking through partitions, LVM, encryption and
+    software RAID.
+    """
     block = block.resolve()
     if (block / "partition").exists():
         block = block.parent

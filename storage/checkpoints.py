@@ -76,7 +76,9 @@ def encode_partition_metadata(topic_id: Uuid) -> bytes:
 
 
 def is_torn_partition_metadata(data: bytes) -> bool:
-    """Whether undecodable bytes could be an unsynced file torn by a power failure."""
+    """Whether an invalid `partition.metadata` file could be the result of a power failure before the file was
+    synced.
+    """
     return len(data) < len(encode_partition_metadata(ZERO_UUID)) or b"\0" in data
 
 
@@ -107,7 +109,7 @@ def encode_meta_properties(properties: MetaProperties) -> bytes:
 
 
 def decode_meta_properties(data: bytes) -> MetaProperties:
-    """Decodes meta.properties. Raises DecodeError also if an entry that its version requires is missing.
+    """Decodes meta.properties. Raises DecodeError if the file is invalid, or lacks an entry that its version requires.
 
     Whitespace around a value is ignored: a cluster id from a file or a shell may end with a newline.
     """
@@ -133,8 +135,10 @@ def encode_clean_shutdown(broker_epoch: int) -> bytes:
 
 
 def decode_clean_shutdown(data: bytes) -> int | None:
-    """Returns the broker epoch, or None if the file has none, as with Kafka before 4.0. The file still marks a clean
-    shutdown."""
+    """Returns the broker epoch in a clean shutdown file.
+
+    Returns None if the file has no epoch, as with Kafka before 4.0. Such a file still marks a clean shutdown.
+    """
     try:
         content = json.loads(data)
     except ValueError:

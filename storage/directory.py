@@ -9,9 +9,9 @@
 A folder is a log only if it has the files of one; see log_folders.py.
 
 `LogDirectories` maps partitions to logs across all directories, except for the metadata log. It starts no threads:
-blocking work is returned as a job, which the caller runs on an executor and completes on the owner's thread. Jobs of
-one directory that write its checkpoints (CheckpointJob, LoadJob) must run in the order they were made: one lane per
-directory.
+blocking work is returned as a job, which the caller runs on an executor and completes on the owner's thread. The jobs
+that write a directory's checkpoints (CheckpointJob, LoadJob) must run in the order in which they were created, so each
+directory has its own queue (lane) in the executor.
 
 Recovery trusts the checkpoints, so a checkpoint on disk must never be ahead of its log. It is therefore rewritten
 before a log is truncated below the checkpointed offset (`checkpoint_before_truncation`), and before a log is created
@@ -123,28 +123,37 @@ class LogDirectories:
         self.logs: dict[TopicPartition, Log] = {}
         self.future_logs: dict[TopicPartition, Log] = {}
         self.duplicate_logs: list[Log] = []
-        """Logs with the same name as another log but a different topic id. One of the two was in an offline directory
-        when its topic was deleted; the metadata will show which."""
+        """Logs that have the same name as another log, but a different topic id. This happens if a topic was deleted
+        and recreated while a directory was offline. The metadata will show which of the two logs is current.
+        """
         self.stray_directories: list[str] = []
         self.leftover_files: list[str] = []
         """Segments that were moved out of their logs; see damage/leftover_segments.py."""
         self.foreign_folders: dict[str, str] = {}
-        """Users' folders with the names of partitions, each with a description."""
+        """Folders that are named like a partition but hold a user's files. Maps each path to the reason why it does not
+        look like a log.
+        """
         self.cordoned: frozenset[str] = frozenset()
-        """Directories that get no new logs as long as there are others (KIP-1066)."""
+        """The paths of the cordoned directories (KIP-1066). A new log is placed in one only if no other directory is
+        available.
+        """
         self.are_strays_logs = False
-        """Whether stray logs get names that Kafka releases before 3.7 tolerate."""
+        """Whether stray folders are named `...-stray-0` instead of `...-stray`. Kafka before 3.7 fails to start on the
+        latter name.
+        """
         self.corrupt: dict[TopicPartition, CorruptLogError] = {}
         """The partitions whose log could not be opened, with the error. Their log directories stay online."""
         self.damaged: list[TopicPartition] = []
-        """The logs that were loaded with holes, until their repair begins."""
+        """The partitions in whose logs loading found damaged or missing records. A partition is removed when its repair
+        begins.
+        """
         self.on_suspicion: Callable[[TopicPartition, int], None] | None = None
         """A callback for a segment that may be damaged.
 
         It gets the partition and the segment's base offset, on any thread.
         """
         self._to_remove: list[Deletion] = []
-        """The directories of deleted logs."""
+        """The folders of deleted logs that are waiting to be removed from the disk."""
 
     # directories
 
@@ -205,7 +214,8 @@ class LogDirectories:
     def verify_identity(self, cluster_id: str | None, node_id: int) -> str:
         """Checks that every online directory was formatted for this node and cluster, and returns the cluster id.
 
-        With `cluster_id` None, the directories only have to agree with each other. Raises DirectoryError otherwise.
+        If `cluster_id` is None, the directories only have to agree with each other. Raises DirectoryError if the check
+        fails.
         """
         found = {directory.path: directory.meta_properties for directory in self.online}
         return verify_identity(found, cluster_id, node_id)
@@ -235,7 +245,8 @@ class LogDirectories:
     def disk_usage(self, path: str) -> tuple[int, int]:
         """Returns the total and the free bytes of a log directory's volume.
 
-        The free bytes are 0 while the directory rejects records as full. This may block on the disk.
+        While the directory counts as full and rejects writes, the free bytes are reported as 0. This may block on the
+        disk.
         """
         space = self.directories[path].space
         total, free = space.measure()
@@ -250,8 +261,10 @@ class LogDirectories:
     # failing
 
     def fail(self, path: str, failure: StorageError) -> list[TopicPartition]:
-        """Stops using the directory at `path`, and returns the partitions that are lost with it. Raises DirectoryError
-        if it was the last one."""
+        """Takes the log directory at `path` offline, and returns the partitions that were in it.
+
+        Raises DirectoryError if no other directory is online.
+        """
         directory = self.directories[path]
         if not directory.is_online:
             return []
@@ -357,7 +370,8 @@ class LogDirectories:
     def _load_manifest(self, directory: LogDirectory) -> None:
         """Reads the directory's segment manifest, and drops the segments that were deleted on purpose.
 
-        This must precede loading the logs, which removes the files that explain why a segment is gone.
+        Call this before loading the logs. Loading removes the `.deleted` files, which show that a deletion was
+        deliberate.
         """
         epoch, stored = read_manifest(self._files, directory.path)
         for name, manifest in stored.items() if epoch == directory.broker_epoch != NO_EPOCH else ():
@@ -397,7 +411,10 @@ class LogDirectories:
         return why is not None
 
     def find_resolved(self, paths: Iterable[str]) -> set[str]:
-        """Returns the foreign and stray folders that have been removed or emptied. This blocks on the disk."""
+        """Returns the folders among `paths` that no longer exist or are empty, and so need not be reported any more.
+
+        `paths` are stray logs, and users' folders that are named like a partition. This blocks on the disk.
+        """
         resolved = set()
         for path in paths:
             with suppress(OSError):
@@ -475,7 +492,7 @@ class LogDirectories:
             self._not_loaded(topic_partition, directory, CorruptLogError(directory.path, str(failure)))
 
     def end_load(self) -> None:
-        """Finishes loading, once all jobs of `begin_load` have been through `loaded`."""
+        """Finishes loading. Call this after passing every job from `begin_load` to `loaded`."""
         for directory in self.online:
             directory.is_loaded = True
 
@@ -558,8 +575,9 @@ class LogDirectories:
     def delete(self, topic_partition: TopicPartition, now_ms: int, *, is_future: bool = False) -> LogDirectory | None:
         """Renames a log's folder for later removal by `take_deletions`, and returns the log directory that held it.
 
-        That directory's checkpoints still name the log. The caller rewrites them later, for any number of logs at once.
-        Returns None if there is no such log, and raises StorageError if the log may be in an offline directory.
+        That directory's checkpoints still list the log. The caller must rewrite them, and can do so once for many
+        deleted logs. Returns None if there is no such log, and raises StorageError if the log may be in an offline
+        directory.
         """
         return self._set_aside(topic_partition, DirectoryKind.DELETE, now_ms, is_future)
 
@@ -585,7 +603,9 @@ class LogDirectories:
         return self._rename_aside(log, kind, now_ms)
 
     def take_duplicate_log(self, topic_partition: TopicPartition, topic_id: Uuid) -> None:
-        """Switches to the log with this topic id, if there are two logs of the same name."""
+        """Makes the log with this topic id the partition's current log, if that log is in `duplicate_logs`. The two
+        logs swap places.
+        """
         for log in self.duplicate_logs:
             if log.topic_partition == topic_partition and log.topic_id == topic_id:
                 self.duplicate_logs.remove(log)
@@ -595,7 +615,7 @@ class LogDirectories:
                 return
 
     def mark_duplicate_stray(self, now_ms: int) -> LogDirectory:
-        """Renames the last duplicate log as stray. Returns its log directory."""
+        """Removes the last entry from `duplicate_logs`, and renames that log as stray. Returns its log directory."""
         return self._rename_aside(self.duplicate_logs.pop(), DirectoryKind.STRAY, now_ms)
 
     def _rename_aside(self, log: Log, kind: DirectoryKind, now_ms: int) -> LogDirectory:
@@ -627,7 +647,10 @@ class LogDirectories:
                 self._note_if_foreign(original)
 
     def free_name(self, future: Log) -> None:
-        """Makes sure that a future log can take its final name. Raises ForeignFolderError if a user's folder has it."""
+        """Makes sure that the folder name is free which a future log (KIP-113) will get when its move ends.
+
+        Raises ForeignFolderError if a user's folder has that name.
+        """
         directory = self.of(future)
         path = directory.file(log_name(future.topic_partition))
         try:
@@ -670,8 +693,10 @@ class LogDirectories:
             current.moved_to(path)
 
     def replace_with_future(self, topic_partition: TopicPartition, now_ms: int) -> list[CheckpointJob]:
-        """Replaces the log with its future log, and deletes the old one, which must already be renamed. Returns the
-        checkpoints to write. After StorageError everything is as it was."""
+        """Replaces a partition's log with its future log, and deletes the old log. Call `rename_for_future` first.
+
+        Returns the checkpoint jobs that the caller must run. If this raises StorageError, nothing has changed.
+        """
         future, current = self.future_logs[topic_partition], self.logs.get(topic_partition)
         path = self.of(future).file(log_name(topic_partition))
         self._rename(future, future.directory, path)
@@ -764,8 +789,10 @@ class LogDirectories:
             raise storage_error(log.log_dir, e, f"renaming {old}") from e
 
     def take_deletions(self, now_ms: int) -> Generator[None, None, list[Callable[[], None]]]:
-        """Collects the deletions that are due, yielding wherever it can be interrupted. Returns removals of files and
-        directories, each to be called on an executor."""
+        """Returns the jobs that remove the files and folders whose deletion is due. Run each job on an executor.
+
+        This is a generator, which yields wherever the caller may pause it.
+        """
         full = {directory.path for directory in self.online if directory.space.is_low}
         waiting, self._to_remove = self._to_remove, []
         due: list[Deletion] = []
@@ -804,8 +831,8 @@ class LogDirectories:
         return self._checkpoint(directory)
 
     def checkpoint_before_truncation(self, log: Log, offset: int) -> CheckpointJob | None:
-        """Lowers the log's checkpointed offsets for a truncation, and returns a job to run before
-        `log.truncate_to(offset)`.
+        """Prepares a truncation by lowering the log's offsets in the checkpoints. Returns the job that writes them,
+        which must run before `log.truncate_to(offset)`.
 
         Returns None if the checkpoints do not exceed that offset anyway. From this call on, every checkpoint has the
         lowered values, even one that is written for another log before the truncation.
@@ -845,8 +872,10 @@ class LogDirectories:
         return [CloseJob(log, now_ms) for log in self.all_logs()]
 
     def end_close(self, jobs: Iterable[CloseJob], broker_epoch: int) -> None:
-        """Finishes a shutdown: writes the checkpoints, marks as clean each directory whose logs all closed, and
-        releases the locks.
+        """Finishes a shutdown.
+
+        It writes the checkpoints, then the clean shutdown marker of each directory whose logs all closed without error,
+        and releases the locks.
         """
         failed = {job.log.log_dir for job in jobs if job.failure is not None}
         self.note_all()

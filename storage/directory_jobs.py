@@ -57,7 +57,7 @@ class LogDirectory:
         """Whether the next start has to recover the logs, even after a clean stop."""
         self.is_loaded = False
         self.logs_count = 0
-        """How many logs the directory has, with those that are about to be created."""
+        """The number of logs in the directory, including those that are about to be created."""
         self.recovery_points: dict[TopicPartition, int] = {}
         """The recovery point of each log, for the next checkpoint.
 
@@ -79,10 +79,9 @@ class LogDirectory:
         self.is_checkpoint_due = False
         """Whether a checkpoint failed on a full disk, so that the files on disk are out of date."""
         self.gone: dict[TopicPartition, int] = {}
-        """The logs that have left this directory but may still be in the checkpoint on disk, each with a sequence
-        number.
-
-        A new log of the same name can be created only after a checkpoint without the old log has been written.
+        """The logs that have left this directory, but that the checkpoints on disk may still list. The values are
+        sequence numbers for `forget_gone`. A new log with the same name can be created only after the old one is out of
+        the checkpoints.
         """
         self.gone_number = 0
         """The sequence number of the log that was last added to `gone`."""
@@ -147,10 +146,9 @@ class LogDirectory:
             self.log_is_gone(name)
 
     def forget_gone(self, up_to_number: int) -> None:
-        """Removes the entries up to this sequence number from `gone`, because no checkpoint on disk names those logs
-        any more.
+        """Removes the entries with a sequence number up to `up_to_number` from `gone`.
 
-        This is called on the thread that wrote the checkpoint.
+        The thread that wrote a checkpoint calls this, once the files on disk no longer list those logs.
         """
         for name, number in list(self.gone.items()):
             if number <= up_to_number and self.gone.get(name) == number:
@@ -284,8 +282,9 @@ class LoadJob:
 
     @property
     def writes_checkpoint(self) -> bool:
-        """Whether the job has to wait its turn among the jobs of its directory, because it writes a checkpoint. Other
-        jobs may run beside them."""
+        """Whether this job writes a checkpoint. If so, it must run in order with the directory's other checkpoint
+        writes. Otherwise it may run in parallel with them.
+        """
         return self._checkpoint is not None
 
     def run(self) -> None:
@@ -351,8 +350,10 @@ class LoadJob:
         return found == expected
 
     def _remove_half_made(self) -> None:
-        """Removes the remains of an earlier attempt to create this log, for example on a full disk, possibly for a
-        topic deleted since. Never removes records or foreign files."""
+        """Removes what a failed attempt to create this log has left behind, for example on a full disk.
+
+        That attempt may have been for an earlier topic of the same name. Records and users' files are never removed.
+        """
         if self._topic_id is None or not self._files.is_dir(self._path):
             return
         names = self._files.list_dir(self._path)
@@ -385,7 +386,7 @@ class CloseJob:
 
 
 class TreeRemoval:
-    """Removes the folder of a deleted log, except for foreign files."""
+    """A job that removes the folder of a deleted log. Files that do not belong to the log are left in place."""
 
     def __init__(self, files: Files, path: str) -> None:
         self._files = files

@@ -73,6 +73,8 @@ def parse_name(name: str) -> DirectoryName | None:
 
 
 def are_of_two_topics(one: Uuid | None, other: Uuid | None) -> bool:
-    """Whether two logs with the same name have different topic ids. The node then loads both, and renames the one of
-    the deleted topic as stray."""
+    """Whether two topic ids are both known and differ.
+
+    If two logs of the same name have such ids, the node loads both. It later renames the deleted topic's log as stray.
+    """
     return None not in (one, other) and one != other

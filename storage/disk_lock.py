@@ -1,4 +1,4 @@
-"""The lock that keeps two nodes off one log directory."""
+"""The file lock that prevents two nodes from using the same log directory."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ class DiskLock:
         """Returns the id of the process that holds the lock, 0 if that process is not visible from here, or None if the
         lock is free.
 
-        The query disturbs no process, not even one that is about to take the lock.
+        The query does not take the lock, so it cannot make another process fail to get it.
         """
         if _identity(path) in cls._held:
             return os.getpid()

@@ -1,4 +1,5 @@
-"""The disk space that a directory reserves, so that a full disk can still be emptied with the node's own commands.
+"""Reserves disk space in a log directory, so that an operator can still delete topics and records when the disk is
+full.
 
 Deleting a topic or lowering its retention writes to the metadata log, and trimming a log writes a checkpoint. Two
 things keep space for these:
@@ -8,8 +9,8 @@ things keep space for these:
 - The file `.reserve` holds another quarter of that size, for a disk that another program fills. It shrinks whenever a
   small write finds no space (reserving_files.py), and grows back once there is space.
 
-Appends count down `allowance`, and the file system is asked only when that is used up. Apache Kafka has no counterpart,
-and ignores the file.
+Each append subtracts its size from `allowance`, and the free space is measured again only when that is used up. Apache
+Kafka has no counterpart, and ignores the file.
 """
 
 from __future__ import annotations
@@ -23,19 +24,20 @@ from storage.failures import DiskFullError
 from storage.files import Files
 
 AUTOMATIC: Final = -1
-"""The setting that sizes the disk reserve automatically: a sixteenth of the disk, and at most AUTOMATIC_BYTES_MAX."""
+"""The value of the reserved bytes setting that selects an automatic size: a sixteenth of the disk, and at most
+AUTOMATIC_BYTES_MAX.
+"""
 AUTOMATIC_BYTES_MAX: Final = 64 << 20
 _UNCHECKED_BYTES: Final = 1 << 29
-"""How many bytes may be appended between checks when there is no reserve.
-
-Python is faster with integers below 2**30.
+"""How many bytes may be appended between two checks of the free space, if no space is reserved. The value is below
+2**30, because Python computes faster with such integers.
 """
 
 
 class DiskSpace:
     """Tracks the free space of one log directory, and refuses appends that would use its reserve.
 
-    Any thread may use it: a lost update of `allowance` only delays a measurement.
+    Threads share it without a lock. At worst, a race on `allowance` delays the next measurement.
     """
 
     __slots__ = (
@@ -139,7 +141,8 @@ class DiskSpace:
     def release(self, size: int, *, is_essential: bool) -> bool:
         """Shrinks the reserve file by up to `size` bytes, and returns whether it shrank.
 
-        Only essential writes get its last half.
+        The file shrinks below half of its full size only for an essential write, such as to the metadata log or a
+        checkpoint.
         """
         self.allowance = 0
         self.is_full = self.is_low = self.is_enabled

@@ -38,9 +38,11 @@ class DiskTimer:
         self._path = path
         self._monotonic = monotonic
         self._started_s: dict[int, float] = {}
-        """When the running call of each thread began."""
+        """The start time of the sync or write that each thread is currently running, by thread id."""
         self._syncs: deque[tuple[float, float]] = deque(maxlen=SYNCS_KEPT)
-        """When each sync ended, and its duration. A NamedTuple would cost every synced write another call."""
+        """The end time and the duration of each recent sync. These are plain tuples, because a NamedTuple would add a
+        function call to every sync.
+        """
         self._longest = -math.inf, 0.0
         self.oldest_native_sync_s: Callable[[], float] | None = None
         """A callback that returns the age of the oldest sync running in native code.
@@ -100,14 +102,14 @@ class DiskTimer:
 
 
 def with_timers(files: Files, timers: Mapping[str, DiskTimer]) -> Files:
-    """Returns `files` with timed syncs in these directories, which are given by path."""
+    """Wraps `files` so that syncs are timed. `timers` maps the path of each log directory to its timer."""
     return cast(Files, _TimedFiles(files, timers))
 
 
 def unwrap_timed_file(file: File | None) -> tuple[DiskFile, DiskTimer] | None:
-    """Returns the `DiskFile` and timer inside a timed file, whose `sync` is just one timed system call.
+    """Returns the `DiskFile` and the timer inside a file from `with_timers`, so that the caller can sync it directly.
 
-    Returns None for any other kind of file, whose `sync` may do more.
+    Returns None for any other kind of file, whose `sync` may do more than one timed system call.
     """
     timed: object = file
     if type(timed) is _TimedFile and type(timed.file) is DiskFile:

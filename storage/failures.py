@@ -32,7 +32,7 @@ class DiskFullError(TransientStorageError):
 
 
 class RevokedFileError(FileNotFoundError):
-    """A reader still uses the file of a deleted segment, and `file.delete.delay.ms` has passed."""
+    """A reader tried to use the file of a deleted segment, which was forcibly closed after `file.delete.delay.ms`."""
 
     def __init__(self, path: str) -> None:
         super().__init__(errno.ENOENT, "the segment has been deleted", path)
@@ -95,5 +95,5 @@ def storage_error(directory: str, error: OSError, doing: str) -> StorageError:
 
 
 def repair_advice(log_directory: str) -> str:
-    """Returns the sentence that ends the message about a damaged log."""
+    """Returns a sentence that tells the operator how to repair a damaged log, for the end of an error message."""
     return f"Stop the node, and run `barnabas fsck --repair {shlex.quote(os.path.dirname(log_directory))}`"

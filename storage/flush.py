@@ -56,7 +56,7 @@ class FlushJob:
     ) -> None:
         """Creates the job. `segments` holds pairs of a segment and whether it is sealed."""
         self.offset = offset
-        """The offset below which the log is on disk once `run` has finished."""
+        """The offset up to which this job makes the log durable (exclusive)."""
         self._files = files
         self._directory = directory
         self._log_dir = log_dir
@@ -78,7 +78,7 @@ class FlushJob:
         return not (syncs_names or self._sync_topic_id or self._snapshots or self._unchecked or self.sealed)
 
     def only_file(self) -> File | None:
-        """Returns the open segment file if syncing that file is all that this job has to do, and otherwise None."""
+        """Returns the segment file if the whole job consists of syncing that one open file. Otherwise returns None."""
         if len(self._segments) != 1 or self._sync_removals or not self.only_syncs_batches:
             return None
         segment, is_sealed = self._segments[0]
@@ -107,8 +107,9 @@ class FlushJob:
         Raises StorageError if a sync fails, and TransientStorageError if the disk is too full to write an index or
         another small file.
 
-        `synced_parents` collects the log directories that are already synced. Jobs that were all created before any of
-        them ran can share this set, so that their log directory is synced only once.
+        `synced_parents` is the set of log directories that are already synced, and this job adds to it. Several jobs
+        can share one set, so that their log directory is synced only once. All of them must then be created before the
+        first one runs.
         """
         synced_parents = set() if synced_parents is None else synced_parents
         try:
@@ -191,7 +192,9 @@ class UnsyncedChanges:
         self.is_parent_synced = is_parent_synced
         """Whether the log folder's entry in its log directory has been synced."""
         self.unchecked: RewrittenData | None = None
-        """The recovered data that has not been read back from the disk yet."""
+        """The data that crash recovery has written again, and that the next flush must read back from the disk
+        (rewrite.py).
+        """
         self._is_topic_id_synced = is_topic_id_synced
         self._files = files
         self._open_segments = open_segments
@@ -206,13 +209,15 @@ class UnsyncedChanges:
         return self._job is not None
 
     def has_roll(self, segment: Segment) -> bool:
-        """Whether the segment was rolled, and no flush has synced that yet."""
+        """Whether the segment has been rolled, but the flush that makes the roll durable has not finished yet."""
         return segment in self.rolled_segments or (self._job is not None and segment in self._job.sealed)
 
     def begin_flush(
         self, directory: str, log_dir: str, segments: Sequence[Segment], recovery_point: int, offset: int
     ) -> FlushJob:
-        """Makes the job that syncs everything below `offset`, given that all below `recovery_point` is synced."""
+        """Returns a job that syncs the log's offsets from `recovery_point` up to `offset`, and its other unsynced
+        changes.
+        """
         epochs = self._leader_epochs
         job = FlushJob(
             self._files,
@@ -281,8 +286,10 @@ class UnsyncedChanges:
             self.discard_flush()
 
     def discard_flush(self) -> None:
-        """Discards the running job, because the log is about to lose some of the data that it syncs. The next flush
-        repeats its writes."""
+        """Makes `end_flush` ignore the running flush job, because the log is about to remove data that the job syncs.
+
+        The next flush repeats the job's writes.
+        """
         if self._job is not None:
             sealed = self._job.sealed
             self.rolled_segments += sealed
@@ -293,14 +300,19 @@ class UnsyncedChanges:
             self._leader_epochs.dirty = True
 
     def take_over_epochs(self) -> None:
-        """Keeps a discarded job that is still running from overwriting the leader epochs with older ones."""
+        """Stops a discarded flush job from writing the leader epoch checkpoint.
+
+        The job may still be running, and would overwrite newer epochs with its outdated ones.
+        """
         job = None if self._discarded is None else self._discarded()
         if job is not None:
             job.leave_out_epochs()
 
     def sync_rest(self, directory: str, log_dir: str, segments: Sequence[Segment]) -> None:
-        """Syncs the indexes and names that the final flush of a clean shutdown skipped because there were no new
-        batches. The next start relies on them."""
+        """Syncs index files and folder entries during a clean shutdown.
+
+        The final flush skips them if the log has no new batches, but the next start relies on them.
+        """
         if self.unchecked is not None:
             self.unchecked.check(directory, log_dir)
         active = segments[-1]

@@ -23,8 +23,11 @@ class DirectoryError(Exception):
 
 
 def verify_identity(found: Mapping[str, MetaProperties | None], cluster_id: str | None, node_id: int) -> str:
-    """Returns the cluster id, given the identity of each usable directory. Raises DirectoryError unless all were
-    formatted for this node and cluster. Without `cluster_id`, they must agree on one."""
+    """Checks that all log directories were formatted for this node and cluster, and returns the cluster id.
+
+    `found` maps each directory's path to its `meta.properties`, or to None if it has none. If `cluster_id` is None, the
+    directories only have to agree with each other. Raises DirectoryError if the check fails.
+    """
     ids: dict[Uuid, str] = {}
     for path, properties in found.items():
         if properties is None:

@@ -77,14 +77,19 @@ class LeaderEpochs:
         return True
 
     def lower_start(self, epoch: int, offset: int) -> None:
-        """Moves the start of `epoch` back to `offset`, if `epoch` is the first epoch that begins after that offset."""
+        """Moves the start offset of `epoch` back to `offset`.
+
+        Does nothing unless `offset` lies inside the epoch directly before `epoch`, after that epoch's start.
+        """
         slot = bisect_right(self._start_offsets, offset)
         if 0 < slot < len(self._epochs) and self._epochs[slot] == epoch and self._start_offsets[slot - 1] < offset:
             self._start_offsets[slot] = offset
             self._on_change()
 
     def end_offset_for(self, epoch: int, log_end_offset: int) -> OffsetAndEpoch:
-        """Returns where the largest epoch not above `epoch` ends, and that epoch; (-1, -1) where nothing is known."""
+        """Returns the end offset and the number of the latest leader epoch that is not above `epoch`, as for
+        OffsetsForLeaderEpoch. Returns (-1, -1) if that is unknown.
+        """
         epochs = self._epochs
         if epoch == UNDEFINED_EPOCH:
             return OffsetAndEpoch(UNDEFINED_OFFSET, UNDEFINED_EPOCH)

@@ -4,9 +4,10 @@
     NNN.*.cleaned      unfinished output of the cleaner or of a split; discarded
     NNN.*.swap         finished, and about to replace all segments from its first offset to its last
 
-They are handled as in Kafka, whose cleaner may have been killed at any point. Unlike there, a swap never replaces a
-segment that reaches beyond it (`find_short_swaps`). Only regular files with such names count;
-other files are left alone. Kafka's counterpart: LogLoader.removeTempFilesAndCollectSwapFiles.
+These files are handled as in Kafka, so they may also come from a Kafka cleaner that was killed at any point. The one
+difference is that a `.swap` segment never replaces a segment with later offsets than its own (`find_short_swaps`). Only
+regular files with such names count; other files are left alone. Kafka's counterpart:
+LogLoader.removeTempFilesAndCollectSwapFiles.
 """
 
 from __future__ import annotations
@@ -61,9 +62,9 @@ def leftovers_among(files: ReadableFiles, directory: str, names: Iterable[str]) 
 
 
 def finished_among(leftovers: Sequence[str]) -> list[str]:
-    """Returns the `.swap` files whose replacement was complete, and which will replace old segments.
+    """Returns the `.swap` files among `leftovers` that were completely written, and so will replace old segments.
 
-    All other leftovers are discarded.
+    The caller discards all other leftover files.
     """
     cleaned_from = min((int(name[:20]) for name in leftovers if name.endswith(CLEANED)), default=_OFFSET_MAX)
     # A swap at or after a .cleaned file is not whole, or belongs to a split that is not.
@@ -106,7 +107,10 @@ def _discard_swaps(files: Files, directory: str, swaps: Sequence[str]) -> None:
 
 
 def tidy(files: Files, directory: str, names: list[str]) -> list[str]:
-    """Removes or renames the leftovers among the directory's names. Returns the remaining names."""
+    """Deletes or renames the `.deleted`, `.cleaned` and `.swap` files in a log's folder.
+
+    `names` is the folder's listing. Returns the listing after the cleanup.
+    """
     leftovers = leftovers_among(files, directory, names)
     if leftovers:
         finished = finished_among(leftovers)
@@ -159,10 +163,10 @@ def _finish_swap(files: Files, directory: str, swapped: Sequence[str]) -> None:
 
 
 def replaced_by(files: ReadableFiles, directory: str, swapped: Sequence[str], names: Iterable[str]) -> list[str]:
-    """Returns the names of the old files that the `.swap` files replace: for each swap, all from its first offset to
-    its last.
+    """Returns the files among `names` that the `.swap` files in `swapped` replace.
 
-    Raises CorruptLogError if a finished file is damaged.
+    A `.swap` segment replaces every segment whose base offset lies in its offset range. Raises CorruptLogError if a
+    `.swap` segment is damaged.
     """
     ranges = [
         range(int(name[:20]), _end_of_swap(files, directory, name)) for name in swapped if name.endswith(LOG + SWAP)
@@ -231,7 +235,10 @@ def _split(files: Files, directory: str, base_offset: int) -> list[str]:
 
 
 def _pieces(source: File, base_offset: int, path: str) -> list[tuple[int, int, int]]:
-    """Returns (base offset, start, end) for each part of the file that an index can cover."""
+    """Divides a segment file into pieces whose relative offsets fit in an index.
+
+    Returns the base offset, the start position and the end position of each piece.
+    """
     size = source.size()
     pieces = []
     start = 0
@@ -247,7 +254,7 @@ def _pieces(source: File, base_offset: int, path: str) -> list[tuple[int, int, i
 def copy_range(files: Files, source: File, path: str, start: int, end: int, *, first: int = 0) -> None:
     """Copies the bytes from `start` to `end` of `source` into a new file, and syncs it.
 
-    The bytes from position `first` on are copied first.
+    `first` only changes the order of the work: the bytes from that position on are copied before the earlier ones.
     """
     target = files.open(path, exclusive=True)
     for position in sorted(range(start, end, COPIED_BYTES), key=lambda each: each + COPIED_BYTES <= first):

@@ -44,9 +44,9 @@ def foreign_names(names: Iterable[str]) -> list[str]:
 
 
 def describe_foreign(files: ReadableFiles, path: str) -> str | None:
-    """Returns why a folder seems to be a user's rather than a log's.
+    """Returns the reason why the folder seems to hold a user's files instead of a log.
 
-    Returns None for a log, an empty folder, or a missing one.
+    Returns None if the folder holds a log, is empty, or does not exist.
     """
     if not files.is_dir(path):
         return None

@@ -283,8 +283,10 @@ class LogLoader:
         return segment
 
     def _load_indexes(self, segment: Segment, suffixes: set[str], segments: list[Segment]) -> None:
-        """Rebuilds the segment's missing indexes, and reads its aborted transactions. The offset index and the time
-        index are read only when they are needed."""
+        """Rebuilds the segment's missing index files, and loads its aborted transactions.
+
+        An existing offset index or time index is not read here, but on first use.
+        """
         lacks_index = bool(segment.size) and not {INDEX, TIME_INDEX} <= suffixes
         # Most segments have no transaction index, so only other evidence shows that one is missing.
         lacks_aborted = lacks_index or segment.base_offset in self._manifest.with_aborts
@@ -362,9 +364,12 @@ class LogLoader:
     def _confirm_end(self, segments: list[Segment], found: int | None) -> int | None:
         """Returns the log's end after a clean shutdown, or None if the log needs recovery.
 
-        `found` is where its batches end now, and the checkpoint says where they ended at the shutdown. Records that
-        have gone missing in between become a hole. But the checkpoint has no checksum, so it is believed only if the
-        shutdown wrote a producer snapshot at the same offset, or if the last segment or all segments are gone."""
+        `found` is the offset at which the log's batches end now. The checkpoint says where they ended at the shutdown.
+        If that is later, the offsets in between are marked as missing.
+
+        The checkpoint has no checksum, so it needs confirmation: either the shutdown wrote a producer snapshot at the
+        same offset, or the file of the last segment (or of every segment) is gone.
+        """
         expected = self._recovery_point
         is_confirmed = expected in self._producer_state.snapshots.offsets or not segments
         is_confirmed = is_confirmed or segments[-1].base_offset in self._damage.lost
@@ -385,7 +390,9 @@ class LogLoader:
         return expected if segments[-1].holes else found
 
     def _indexed_position(self, segment: Segment) -> int:
-        """Returns where the batch of the index's last entry begins if that entry makes sense, else 0."""
+        """Returns the file position in the last entry of the segment's offset index, or 0 if that entry is missing or
+        implausible.
+        """
         file = self._files.open(segment.path(INDEX))
         size = file.size()
         if not size or size % ENTRY_BYTES:
@@ -459,7 +466,10 @@ class LogLoader:
         return next_offset
 
     def _rewrite_small_files(self, segments: list[Segment], first_scanned: int) -> None:
-        """Rewrites the files whose sync may have failed, and that the scan does not rebuild."""
+        """Rewrites the small files, such as indexes, whose last sync may have failed (rewrite.py).
+
+        Files that the recovery scan rebuilds anyway are skipped.
+        """
         if self._rewrite_from == 0:
             if any(each.size for each in segments):  # Otherwise no flush has tried to sync it.
                 self._rewritten.rewrite_small_file(topic_id_path(self._directory))
@@ -481,7 +491,9 @@ class LogLoader:
             self._files.sync_dir(self._directory)
 
     def _extend_unconfirmed(self, scan: SegmentScan, next_offset: int) -> None:
-        """Updates the log's unconfirmed tail with the scan of its next segment."""
+        """Updates `_unconfirmed`, the last batches whose offsets or leader epochs may be damaged, after another segment
+        has been scanned.
+        """
         if self._unconfirmed is not None and self._unconfirmed.is_out_of_order:
             self._unconfirmed = self._unconfirmed._replace(next_offset=next_offset)
         elif (offset := scan.disorder_offset) is not None:
@@ -554,10 +566,11 @@ def _end_of(segment: Segment, position: int) -> tuple[int, int]:
 
 
 def _seam_problem(next_offset: int, following: int | None, *, is_unsealed: bool) -> str | None:
-    """Returns why a segment that starts at `following` cannot follow one that ends before `next_offset`, or None.
+    """Checks that two consecutive segments fit together, and returns a description of the problem, or None.
 
-    After a power failure a new segment may exist while the unsynced end of the previous one is lost. That gap must not
-    stay, because no replica would notice it. Any other gap comes from compaction.
+    The first segment's batches end at `next_offset`, and the second segment begins at `following`. A gap between them
+    is a problem only if the first was never sealed: a power failure has then lost its unsynced end. Such a gap must not
+    stay in the log, because no replica would notice it. Any other gap comes from compaction.
     """
     if following is None or next_offset == following:
         return None

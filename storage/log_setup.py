@@ -30,8 +30,10 @@ def draw_jitter_ms(config: LogConfig, randrange: RandRange | None) -> int:
 
 
 def write_topic_id(files: Files, directory: str, topic_id: Uuid) -> None:
-    """Writes the topic's id for a new log. Its first flush syncs the file; until then a power failure may leave no
-    file, or a part of one."""
+    """Writes `partition.metadata` for a new log, without syncing it.
+
+    The log's first flush syncs the file. Until then, a power failure may leave it missing or incomplete.
+    """
     files.write_bytes(topic_id_path(directory), checkpoints.encode_partition_metadata(topic_id))
 
 
@@ -65,15 +67,18 @@ def ensure_topic_id(files: Files, directory: str, topic_id: Uuid | None) -> Uuid
 
 
 def is_damaged_topic_id(found: Uuid, expected: Uuid) -> bool:
-    """Whether two topic ids differ in exactly one character.
+    """Whether `found` looks like a damaged copy of `expected`: the two topic ids differ in exactly one character.
 
-    Random ids never do, so `partition.metadata` is then damaged.
+    Two random ids are never that similar.
     """
     return sum(a != b for a, b in zip(uuid_to_string(found), uuid_to_string(expected), strict=True)) == 1
 
 
 def read_leader_epochs(files: Files, directory: str, checksum: int | None = None) -> LeaderEpochs | None:
-    """Reads the leader epochs. Returns None if the file is missing or damaged: then the batches tell the epochs."""
+    """Reads the leader epoch checkpoint.
+
+    Returns None if the file is missing or damaged. The epochs must then be rebuilt from the batches.
+    """
     try:
         data = read_whole_file(files, f"{directory}/{checkpoints.LEADER_EPOCH_CHECKPOINT}")
         epochs = LeaderEpochs(checkpoints.decode_leader_epochs(data))

@@ -68,10 +68,10 @@ class LogSlice:
             raise self._on_read_error(e) from e
 
     def size_with_first_record(self, offset: int, *, wait: bool) -> int | None:
-        """Returns the size of the slice's prefix through the first whole batch that certainly has a record at or after
-        `offset`, or None if there is no such batch.
+        """Returns how many bytes of the slice a reader needs in order to get at least one record at or after `offset`.
 
-        Without `wait`, BlockingIOError is raised instead of waiting for the disk.
+        The size ends at a batch boundary. Returns None if no whole batch in the slice is sure to contain such a record.
+        If `wait` is False, raises BlockingIOError instead of waiting for the disk.
         """
         if self.file is None:
             return None

@@ -1,4 +1,4 @@
-"""The manifest of a log directory: its logs' segments and their sizes, and where the logs start, with a checksum.
+"""The manifest of a log directory: a checksummed file that lists each log's start offset, segments and segment sizes.
 
 Kafka's files do not show that a segment was deleted together with its indexes, or that a digit of a checkpoint has
 changed. A leader with such damage would make its followers delete their copies.
@@ -40,25 +40,27 @@ class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     topic_id: Uuid | None = None
     start_offset: int = 0
-    """The log start offset, as in the checkpoint: 0 if the first segment implies it."""
+    """The log start offset, as in the checkpoint. It is 0 if the log starts at the base offset of its first segment."""
     segments: tuple[int, ...] = ()
     with_aborts: tuple[int, ...] = ()
     with_holes: tuple[int, ...] = ()
     without_end: tuple[int, ...] = ()
-    """The segments that have lost their last batches. They are listed because the remaining bytes look intact."""
+    """The base offsets of the segments that have lost their last batches. This has to be stored, because the rest of
+    such a file looks intact.
+    """
     replay_offset: int | None = None
     is_being_merged: bool = False
     """Whether a repair was merging another replica's batches into the log (`DamageState.is_being_merged`)."""
     epochs_checksum: int | None = None
     """The checksum of the leader epochs when the log was closed; None if it was still open."""
     sizes: tuple[tuple[int, int], ...] = ()
-    """The closed and synced segments, each with its size in bytes."""
+    """The base offset and the size in bytes of each closed and synced segment."""
     unconfirmed_tail: UnconfirmedTail | None = None
     lost_start: LostStart | None = None
     producers_gap_end: int = 0
     confirmed_producers: Mapping[int, int] = {}
-    """The stored `ProducerState.confirmed_offsets`: the offset of each producer's confirmed latest batch, by
-    producer id.
+    """A copy of `ProducerState.confirmed_offsets`. For each producer id, it has the last offset of a batch that another
+    replica has confirmed to be the producer's latest.
     """
     tombstones_due_ms: int | None = None
     """When the last tombstone in the compacted part of the log expires; 0 if there is none, and None if unknown."""

@@ -1,4 +1,7 @@
-"""Identifies the page cache behind a file. As long as that id is unchanged, no unsynced writes have been lost."""
+"""Identifies the page cache that holds a file's unsynced writes.
+
+If this id is the same after a restart of the node, the restart has lost no unsynced writes.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +17,11 @@ _STATX: Final = struct.Struct("=I140xQ104x")
 
 
 def page_cache_id(path: str) -> str | None:
-    """Returns a text that changes with a reboot, a new mount of the file system, or a copy of the file. Returns None
-    if the system cannot tell."""
+    """Returns an id that stays the same as long as the file's unsynced writes cannot have been lost.
+
+    The id changes when the machine reboots, the file system is mounted again, or the file is replaced by a copy.
+    Returns None if the system provides no such id.
+    """
     try:
         with open("/proc/sys/kernel/random/boot_id", encoding="ascii") as file:
             boot_id = file.read().strip()

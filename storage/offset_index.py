@@ -41,8 +41,11 @@ class OffsetIndex:
 
     @classmethod
     def decode(cls, base_offset: int, data: bytes, log_bytes: int) -> OffsetIndex:
-        """Reads an index. Raises CorruptIndexError unless the entries can belong to a log of `log_bytes`; a crash may
-        leave zeros, for example."""
+        """Decodes an offset index file.
+
+        Raises CorruptIndexError if the entries are not valid for a segment of `log_bytes` bytes, for example because a
+        crash has left zeros.
+        """
         if len(data) % ENTRY_BYTES:
             raise CorruptIndexError(f"{len(data)} bytes are not a whole number of entries")
         if data and not any(data):

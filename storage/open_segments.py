@@ -43,13 +43,16 @@ class OpenSegments:
         which segments have any.
         """
         self.is_given_up = False
-        """Whether the node is stopping during startup. Log recovery can then be aborted, because the next start repeats
-        it."""
+        """Whether the node was told to stop while it was still starting. Log recovery then aborts, and the next start
+        repeats it.
+        """
 
     @classmethod
     def with_files(cls, files_max: int, on_scarce: Callable[[int], None]) -> OpenSegments:
-        """Creates an instance that keeps at most `files_max` files open. `on_scarce` is called once, when active
-        segments first have to close their files."""
+        """Creates an instance that keeps at most `files_max` files open.
+
+        `on_scarce` is called once: the first time that the limit forces an active segment to close its file.
+        """
         sealed = min(SEALED_MAX, files_max // 4)
         segments = cls(segments_max=sealed, active_max=files_max - sealed)
         segments._on_scarce = on_scarce

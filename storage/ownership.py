@@ -18,7 +18,9 @@ from typing import Final
 _MODE: Final = 0o644
 _FOLDER_FLAGS: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
 _FIXED_OWNERS: Final = frozenset({errno.EPERM, errno.EACCES, errno.EINVAL, errno.ENOSYS, errno.ENOTSUP})
-"""The errors of places that choose owners themselves, such as NFS with root_squash, FAT and user namespaces."""
+"""The errors that `chown` raises on file systems that do not let root set the owner, such as NFS with root_squash, FAT,
+and those in user namespaces.
+"""
 
 
 def open_file(path: str, flags: int) -> int:

@@ -58,7 +58,7 @@ class IndexedSegment(Protocol):
 
 
 class _Part(NamedTuple, Generic[Entries]):
-    """Consecutive entries, and the number of the first one."""
+    """A run of consecutive index entries, with the position of its first entry in the whole index."""
 
     start: int
     entries: Entries

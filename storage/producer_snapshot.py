@@ -185,8 +185,10 @@ class ProducerSnapshots:
         return path + DELETED_SUFFIX
 
     def remove_strays(self, segment_base_offsets: Collection[int]) -> None:
-        """Removes the files that belong to no segment. One beyond the last segment stays, because a clean shutdown
-        wrote it."""
+        """Deletes the snapshots whose offset is not the base offset of any segment.
+
+        The exception is a snapshot beyond the last segment's base offset, which a clean shutdown writes.
+        """
         self.reload()
         strays = [offset for offset in self.offsets if offset not in segment_base_offsets]
         if strays and (not segment_base_offsets or strays[-1] >= max(segment_base_offsets)):

@@ -67,15 +67,14 @@ class ReadableLog:
     _last_check = (-1, 0)
     """The offset that `check_last_read` last checked, and the number of consecutive calls that saw that offset."""
     last_read_offset: int | None = None
-    """The start offset of the last read of older records, as opposed to the latest appends.
-
-    It is checked for damage, because that reader may be stuck at a damaged batch.
+    """The offset at which a reader last read older records, as opposed to the latest appends. `check_last_read` checks
+    the batches there, in case the reader is stuck at a damaged one.
     """
     on_suspicion: Callable[[TopicPartition, int], None] | None = None
     _open_segments: OpenSegments
     _with_aborts: tuple[object, object, Sequence[Segment]] = (None, None, ())
-    """A cache of the segments that have aborted transactions, with the segment list and `aborts_version` that it is
-    valid for.
+    """A cache for `_find_segments_with_aborts`. The first two items are the cache key (the segment list and
+    `aborts_version`), and the third is the result.
     """
 
     @property
@@ -121,10 +120,9 @@ class ReadableLog:
     ) -> LogSlice:
         """Finds the records from the batch that contains `start_offset` on, up to `max_bytes` and before `max_offset`.
 
-        The slice begins with a whole batch, but may end within one. If the first batch is larger than `max_bytes`, it
-        is still returned with `min_one_batch`, and otherwise the slice is empty. Without `wait`, BlockingIOError is
-        raised if the lookup would have to read from the disk. Raises RemoteOffsetError, HoleError, or ApiError with
-        OFFSET_OUT_OF_RANGE.
+        The slice begins with a whole batch, but may end within one. If the first batch is larger than `max_bytes`, the
+        slice is empty, unless `min_one_batch` is set. If `wait` is False, BlockingIOError is raised if the lookup would
+        have to read from the disk. Raises RemoteOffsetError, HoleError, or ApiError with OFFSET_OUT_OF_RANGE.
         """
         while True:
             segments = self.segments
@@ -191,8 +189,10 @@ class ReadableLog:
         raise storage_error(self.log_dir, error, f"reading {self.topic_partition}") from error
 
     def locate_recent(self, start_offset: int, max_bytes: int, max_offset: int) -> tuple[File, int, int] | None:
-        """Returns the file, position and size that `read` would find, if both ends are known without reading the file,
-        as for readers of the latest appends. Otherwise returns None."""
+        """A fast path of `read` for readers of the latest appends. Returns the file, position and size of the records.
+
+        Returns None unless the positions of both ends are already known without reading the file.
+        """
         segment = self.segments[-1]
         # The dictionary is taken once, because a truncation begins a new one.
         positions = segment.positions
@@ -206,8 +206,11 @@ class ReadableLog:
     def read_recent(
         self, start_offset: int, max_bytes: int, max_offset: int, copied_max: int
     ) -> tuple[File, int, int, Buffer | None] | None:
-        """Returns the file, position and size that `read` would find, with the bytes if there are at most `copied_max`.
-        Returns None outside the active segment, or if the read would block. Needs the C extension."""
+        """A fast path of `read` for the active segment, which needs the C extension.
+
+        Returns the file, position and size of the records, and their bytes if the size is at most `copied_max`. Returns
+        None if `start_offset` is in another segment, or if the read would block.
+        """
         segment = self.segments[-1]
         file, positions = segment.warm_file(), segment.positions
         if file is None or start_offset < self.log_start_offset or start_offset < segment.base_offset:
@@ -244,8 +247,11 @@ class ReadableLog:
         min_one_batch: bool,
         wait: bool,
     ) -> LogSlice | None:
-        """Finds the records in one segment; None if it has no batch at or after the offset. Without `max_offset` all of
-        it may be read."""
+        """Does the work of `read` in `segments[number]`. Returns None if that segment has no batch at or after
+        `start_offset`.
+
+        If `max_offset` is None, the read may extend to the segment's end.
+        """
         segment = segments[number]
         place = segment.find(start_offset, wait=wait)
         if wait and segment.take_index_damage():
@@ -284,9 +290,10 @@ class ReadableLog:
         return LogSlice(None, 0, 0, first_offset=offset, segments=segments, number=number, directory=self.log_dir)
 
     def start_of_gap(self, offset: int) -> int:
-        """Returns the start of the offset gap just before the active segment's first batch at or after `offset`.
+        """Finds the active segment's first batch at or after `offset`. If unused offsets precede that batch, returns
+        the first of them, and otherwise `offset`.
 
-        Returns `offset` if there is no such gap. This may block.
+        This may block on the disk.
         """
         segment = self.segments[-1]
         with suppress(OSError, ApiError):
@@ -418,8 +425,7 @@ class ReadableLog:
 
 
 def floor_of(segments: Sequence[Segment], offset: int) -> int:
-    """Returns the number of the segment that may hold `offset`: the last one whose base is not above it, else the
-    first."""
+    """Returns the index of the last segment whose base offset is at most `offset`, or 0 if there is none."""
     if segments[-1].base_offset <= offset:
         return len(segments) - 1
     return max(bisect_right(segments, offset, key=_BASE_OFFSET) - 1, 0)

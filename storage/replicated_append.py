@@ -20,11 +20,10 @@ _SINGLE_WRITES_MAX: Final = 16
 
 
 def append_replicated(log: Log, records: Buffer, leader_epoch: int, now_ms: int) -> int | None:
-    """Appends fetched batches on the fast path until one needs `Log.append_as_follower`, and returns how many bytes it
-    appended.
+    """Appends fetched batches one by one on the fast path, and returns how many bytes it appended.
 
-    Returns None without any effect if one is damaged, incomplete, or does not continue the log in this epoch. Needs the
-    C extension.
+    It stops at the first batch that needs `Log.append_as_follower`. If any batch is damaged, incomplete, or does not
+    continue the log in `leader_epoch`, it appends nothing and returns None. Needs the C extension.
     """
     batches = native.read_replicated(records, log.log_end_offset, leader_epoch, crc32c)
     if batches is None:

@@ -1,8 +1,8 @@
 """A `Files` whose small writes succeed on a full disk: it shrinks the directory's reserve file, and writes again.
 
-The space is released in small steps, because the program that has filled the disk may take any that is left over.
-Essential files may use all of it: those of the metadata log, and the checkpoints of the directory. Indexes and the
-other small files of partitions may use half. Records of partitions and metadata snapshots get none.
+The space is released in small steps, because the program that has filled the disk may take any that is left over. The
+metadata log and the directory's checkpoints are essential, and may use the whole reserve. Indexes and the other small
+files of partitions may use half. Records of partitions and metadata snapshots get none.
 """
 
 from __future__ import annotations

@@ -41,7 +41,9 @@ def count_deletable(
 ) -> int:
     """Returns how many of the first segments may be deleted. This may read time indexes, and works on any thread.
 
-    With `tiered_end_offset`, local retention applies, up to that offset. Counting stops at `most`."""
+    If `tiered_end_offset` is given, the local retention settings apply, and only segments below that offset count.
+    Counting stops at `most`.
+    """
 
     def count_prefix(rest: Sequence[Segment], rule: Rule) -> int:
         left = len(rest) if most is None else most - (len(segments) - len(rest))

@@ -24,14 +24,16 @@ SEARCHED_BYTES_MAX: Final = 32 << 20
 The search blocks appends, and batches that were in flight together lie close to each other.
 """
 BATCH_COST_BYTES: Final = 1024
-"""The cost of decoding one batch, counted against SEARCHED_BYTES_MAX so that many small batches end the search too."""
+"""How many bytes each batch counts as in the limit SEARCHED_BYTES_MAX, for the cost of decoding it. This also bounds
+the time for a search through many small batches.
+"""
 
 
 def load_earlier_batches(entry: ProducerStateEntry, retry: RecordBatch, segments: Sequence[Segment]) -> None:
-    """Reads a producer's earlier batches from the log into its entry, back to the retried one or until the entry is
-    full.
+    """Adds a producer's earlier batches from the log to `entry`, so that `retry` can be recognized as a duplicate.
 
-    No part of the log is read twice.
+    The search goes backwards, and stops at the original of `retry` or when the entry is full. No part of the log is
+    read twice.
     """
 
     def is_needed() -> bool:

@@ -59,13 +59,15 @@ _WRITE_ERRORS: Final = UNREADABLE | DISK_FULL
 class CheckBudget:
     """How many bytes of recovered data a start may read back from the disk, in one log directory.
 
-    Threads share it: a lost update only allows one more log.
+    Threads share it without a lock. At worst, a race lets one more log be checked.
     """
 
     def __init__(self, size: int, *, may_have_failed_sync: bool = False) -> None:
         self._left_bytes = size
         self.may_have_failed_sync = may_have_failed_sync
-        """Whether the files may still have an error from an earlier process, which `clear_old_errors` collects."""
+        """Whether an earlier process may have had a write error that Linux will report at a file's next sync.
+        `clear_old_errors` handles such errors.
+        """
 
     def take(self, size: int) -> bool:
         size = max(size, LOG_CHECK_BYTES_MIN)
@@ -76,7 +78,9 @@ class CheckBudget:
 
 
 AFTER_FAILED_SYNC: Final = CheckBudget(UNLIMITED, may_have_failed_sync=True)
-"""The budget that checks everything. It is the default, because only evidence can rule out a failed sync."""
+"""An unlimited budget, with which all recovered data is read back. It is the default, because an earlier sync must be
+assumed to have failed unless the run state file shows otherwise.
+"""
 
 
 def choose_check_budget(files: Files, log_dir: str) -> CheckBudget:
@@ -88,17 +92,20 @@ def choose_check_budget(files: Files, log_dir: str) -> CheckBudget:
 
 
 def withdraw_run_state(files: Files, log_dir: str) -> None:
-    """Removes the file that claims that a crash lost nothing (broker/node/run_state.py)."""
+    """Deletes the run state file (broker/node/run_state.py), so that the next start assumes that unsynced writes were
+    lost.
+    """
     with suppress(FileNotFoundError):
         files.remove(f"{log_dir}/{RUN_STATE}")
         files.sync_dir(log_dir)
 
 
 def clear_old_errors(files: Files, directory: str, names: Iterable[str]) -> None:
-    """Syncs each file, to collect any write error that is left from an earlier process. Raises OSError.
+    """Syncs each of the named files, so that Linux reports and clears any write error from an earlier process. Raises
+    OSError.
 
-    A small file with such an error is rewritten and checked at once. For the unsynced batches of segments, the caller
-    does that.
+    If a file other than a `.log` file has such an error, it is rewritten and checked at once. The caller does the same
+    for the unsynced batches in `.log` files.
     """
     failed = RewrittenData(files)
     for name in names:
@@ -116,11 +123,13 @@ def clear_old_errors(files: Files, directory: str, names: Iterable[str]) -> None
 
 
 class NoSpaceForCopyError(OSError):
-    """The disk lacks a file's data, and has no space for a copy. The file is unchanged."""
+    """A file must be replaced by a copy because its data did not reach the disk, but there is no space for the copy.
+    The file is unchanged.
+    """
 
 
 class RewrittenData:
-    """The data of one log that recovery has written again, and that the disk is not yet known to have."""
+    """Tracks the data of one log that crash recovery has written again, until it has been verified on the disk."""
 
     def __init__(self, files: Files) -> None:
         self._files = files
@@ -311,9 +320,9 @@ def _read_small_file(files: Files, path: str) -> bytes:
 
 
 def _is_small_file_lost(files: Files, path: str) -> bool:
-    """Whether the disk lacks a small file's content even after a sync.
+    """Whether a small file's content on the disk still differs from the page cache after a sync.
 
-    A file that was deleted or replaced meanwhile is not lost.
+    Returns False for a file that was deleted or replaced meanwhile.
     """
     data = _read_small_file(files, path)
     try:

@@ -48,7 +48,7 @@ class SegmentReplacement:
     def begin(cls, log: Log, old: Sequence[Segment], new: Segment) -> SegmentReplacement | None:
         """Starts replacing the `old` segments with one from `load_cleaned`.
 
-        Returns None, and does nothing, if they are no longer all closed segments of the log.
+        Does nothing and returns None if any of the `old` segments is no longer a closed segment of the log.
         """
         assert log.replacement is None, log
         first = floor_of(log.segments, new.base_offset)

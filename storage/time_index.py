@@ -88,9 +88,10 @@ class TimeIndex:
         return self.relative_offsets if number else self.timestamps
 
     def lookup(self, timestamp: int) -> int:
-        """Returns an offset up to which no record is later than `timestamp`; the base offset if nothing is known.
+        """Returns the offset at which to start searching for `timestamp`. No earlier record has a later timestamp.
 
-        The result is one index entry earlier than necessary, so that it is safe even if one entry is damaged.
+        The result is one index entry earlier than necessary, so that it is safe even if one entry is damaged. Without a
+        suitable entry, it is the base offset.
         """
         slot = bisect_right(self.timestamps, timestamp)
         return self.base_offset + self.relative_offsets[slot - 2] if slot > 1 else self.base_offset

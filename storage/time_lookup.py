@@ -29,7 +29,8 @@ def first_at_or_after(
 ) -> TimestampAndOffset | None:
     """Finds the first record from `start_offset` on whose timestamp is `timestamp` or later.
 
-    Unlike Kafka, this continues to the next segment if all such records of one lie before `start_offset`.
+    If all matching records of a segment lie before `start_offset`, the search continues in the next segment. Kafka's
+    search does not.
     """
     for segment, following in zip_longest(segments, segments[1:]):
         if segment.largest_timestamp() < timestamp:
@@ -67,8 +68,10 @@ def largest_in_batch(batch: RecordBatch, start_offset: int, max_decompressed_byt
 
 
 def largest_from(segments: Sequence[Segment], start_offset: int, max_decompressed_bytes: int) -> int:
-    """Returns the largest timestamp of the records from `start_offset` on. It reads a segment only if the record
-    with that segment's largest timestamp lies before the offset."""
+    """Returns the largest timestamp of the records from `start_offset` on.
+
+    A segment's batches are read only if its record with the largest timestamp lies before `start_offset`.
+    """
     largest = NO_TIMESTAMP
     for segment, following in zip(segments, [*segments[1:], None], strict=True):
         timestamp, offset = segment.max_timestamp_and_offset()
@@ -94,8 +97,10 @@ def _batch_start(segment: Segment, offset: int) -> int:
 def first_with_largest(
     segments: Sequence[Segment], start_offset: int, max_decompressed_bytes: int
 ) -> TimestampAndOffset | None:
-    """Finds the first record with the largest timestamp. Where no record has a timestamp, all have -1, and this is the
-    first record of all. Unlike Kafka, this leaves out the records before `start_offset`."""
+    """Finds the first record with the largest timestamp, from `start_offset` on. Kafka also considers earlier records.
+
+    If no record has a timestamp, all timestamps are -1, and the result is the first record.
+    """
     best: TimestampAndOffset | None = None
     for segment in sorted(segments, key=lambda each: -each.max_timestamp_and_offset()[0]):
         if best is not None and best.timestamp >= segment.max_timestamp_and_offset()[0]:

@@ -35,11 +35,12 @@ class AbortedTransaction(NamedTuple):
 
     @property
     def decided_up_to(self) -> int:
-        """The offset before which no later aborted transaction in the index begins.
+        """An offset before which all transactions had ended when this one was aborted. So no later entry of the index
+        begins before it.
 
-        It is the entry's last stable offset, capped at the offset after the marker. The cap is needed because an Apache
-        Kafka follower that appends several transactions of one producer at once can store too high a last stable
-        offset, beyond the start of that producer's next transaction.
+        It is the entry's last stable offset, capped at the offset after the marker. The cap is needed for indexes that
+        an Apache Kafka follower wrote. If such a follower appends several transactions of one producer at once, it can
+        store a last stable offset beyond the start of that producer's next transaction.
         """
         return min(self.last_stable_offset, self.last_offset + 1)
 
@@ -110,8 +111,9 @@ def encode(entries: Iterable[AbortedTransaction]) -> bytes:
 def collect(
     entries: Sequence[AbortedTransaction], fetch_offset: int, upper_bound_offset: int
 ) -> tuple[list[AbortedTransaction], bool]:
-    """Returns the aborted transactions that overlap [fetch_offset, upper_bound_offset), and whether later segments
-    can have no more of them.
+    """Returns the aborted transactions that overlap [fetch_offset, upper_bound_offset), and a flag.
+
+    The flag is True if the list is complete, so that later segments need not be searched.
     """
     found = []
     for index in range(bisect_left(entries, fetch_offset, key=_LAST_OFFSET), len(entries)):

@@ -1,9 +1,11 @@
-"""Encodes and checks data objects, which hold the ranges of many partitions.
+"""Encodes and checks data objects, which hold the record batches of many partitions. A *range* is a run of consecutive
+batches of one partition.
 
     header (encoding.py)  ranges  (size: uint32, CRC-32C: uint32) for each range  count: uint32  CRC-32C: uint32
 
 The last checksum covers the header, the table and the count. So each byte is checksummed once, and an object can be
-checked without the points that name it. A restore needs only the ranges: the points have their positions and checksums.
+checked without the backup points that refer to it. A restore reads only the ranges, because the backup points store
+each range's position and checksum.
 """
 
 from __future__ import annotations

@@ -1,9 +1,10 @@
-"""The layout of an encrypted object. Pure, and without the cipher, so that a reader without the secret recognizes one.
+"""The layout of an encrypted object. This module does no I/O and no decryption, so a reader without the secret can use
+it to recognize an encrypted object.
 
     "BRNBK"  kind: 1 byte  format version 2: uint16  secret's id: 8 bytes  salt: 32 bytes  CRC-32C: uint32  chunks
 
-The header begins like that of a plain object (encoding.py), so older releases report a later format. Its checksum tells
-a damaged id from the id of another secret.
+The header begins like that of a plain object (encoding.py), so older releases report a later format. The header's
+checksum shows whether an unexpected secret id is damaged or really belongs to another secret.
 
 A chunk has 64 KiB of the plain object, and a tag of 16 bytes. The last chunk is always shorter, and may be empty. So
 positions and sizes follow by arithmetic, and the length of a chunk says whether it is the last.

@@ -47,9 +47,8 @@ class Range(msgspec.Struct, frozen=True, array_like=True, gc=False):
     start_offset: int
     end_offset: int
     last_epoch: int
-    """The leader epoch of the last offset, or -1.
-
-    If a leader's log has the same epoch at that offset, it matches the backup up to that offset.
+    """The leader epoch of the range's last offset, or -1. If a leader's log has the same epoch at that offset, then the
+    log and the backup have the same records up to there.
     """
     key: str
     position: int
@@ -59,8 +58,10 @@ class Range(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Gap(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """Offsets whose batches the backup lacks, because they were damaged on the leader's disk. `end_offset` is the first
-    offset after them. A range may span a gap: it has the intact batches on both sides."""
+    """A range of offsets that is missing from the backup, because its batches were damaged on the leader's disk.
+
+    `end_offset` is exclusive. A gap may lie inside a `Range`, which then holds the intact batches before and after it.
+    """
 
     start_offset: int
     end_offset: int
@@ -77,7 +78,9 @@ class PartitionBackup(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     tiered_end_offset: int = 0
     """The offset below which records are in tiered storage, and so need not be in `ranges`."""
     end_offset: int = 0
-    """The high watermark. It lies beyond the last range if compaction or retention has left no batch before it."""
+    """The partition's high watermark. It can be higher than the end of `ranges`, if compaction or retention has removed
+    the last batches.
+    """
     is_final: bool = False
     """Whether the leader reported this state while shutting down, so that no more records follow in its epoch."""
     ranges: tuple[Range, ...] = ()
@@ -97,8 +100,8 @@ class PartitionBackup(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     from `ranges`.
     """
     chosen_epoch: int = -1
-    """The epoch of the leader that was chosen when replicas had different records, or -1. `ranges` were uploaded
-    after that choice.
+    """The leader epoch in which one replica's records were chosen over another's, after the replicas had diverged; -1
+    if that never happened. `ranges` were uploaded after that choice.
     """
 
     @property
@@ -119,8 +122,8 @@ class ClockStep(msgspec.Struct, frozen=True, array_like=True):
     before_ms: int
     after_ms: int
     end: int = 0
-    """The number of the first point after the clock was corrected, if it turned out to be behind; otherwise 0.
-    `end_ms` is that point's time.
+    """The number of the first point after the clock jumped forward again, which shows that the backward jump was the
+    error. 0 if the clock has not done so. `end_ms` is that point's time.
     """
     end_ms: int = 0
 
@@ -133,9 +136,8 @@ class BrokerSettings(msgspec.Struct, frozen=True, omit_defaults=True):
 
     id: int
     values: dict[str, str | None] | None = None
-    """The values of the settings, by key.
-
-    A secret has no value. None if the broker has never reported its settings, as older releases do not.
+    """The values of the settings, by key. The value of a secret setting is None. The whole field is None if the broker
+    has never reported its settings, because it runs an older release.
     """
 
 
@@ -144,11 +146,9 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     base: int
     """The number of the latest full point, which may be this one."""
     base_time_ms: int = 0
-    """The time of the full point that this point is based on. It is 0 in a full point, and in points from older
-    releases.
-
-    It reveals when points from two stores have been mixed. Nothing else would, because a backup that moves to another
-    store keeps its point numbers, generation and secret.
+    """The time of the full point that this point is based on; 0 in a full point, and in points from older releases. A
+    reader compares it with the full point's time to detect that points from two stores have been mixed. No other field
+    would show that, because a backup that moves to another store keeps its point numbers, generation and secret.
     """
     oldest: int = FIRST_NUMBER
     """The number of the oldest point that can be restored, which is always a full point.
@@ -156,7 +156,9 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     Expiry raises this number before it deletes anything.
     """
     time_ms: int
-    """The instant that the point shows, by its writer's clock. Compare points by `times.time_of`."""
+    """The time at which the point was taken, by the clock of the broker that wrote it. That clock may have jumped, so
+    use `times.time_of` to compare points.
+    """
     clock_steps: tuple[ClockStep, ...] = ()
     cluster_id: str
     generation: str
@@ -195,13 +197,14 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     is_clean_stop: bool = False
     """Whether the leaders of all partitions have stopped, and the point has all their records."""
     stale: tuple[PartitionKey, ...] = ()
-    """The partitions that had no leader to report them, and so keep their state from an earlier point."""
+    """The partitions whose state is repeated from an earlier point, because they had no leader to report a current
+    state.
+    """
     last_complete: int = 0
     """The number of the latest point without stale partitions, which may be this one; 0 if there is none."""
     deleted_through: int = -1
-    """The highest point number in the key of a data object that is still in use and may hold deleted records.
-
-    It is 0 if there is no such object, and -1 if unknown. Only the backup's writer uses it.
+    """Marks the data objects that may still contain deleted records: the highest point number in the key of any such
+    object that is in use. It is 0 if there is no such object, and -1 if unknown. Only the backup's writer uses it.
     """
     erased_ms: int = 0
     """When the writer last began to rewrite the data objects that hold deleted records."""
@@ -210,8 +213,8 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     is_automatic_restore: bool = False
     """Whether a node wrote this point after automatically restoring the previous point."""
     backup_id: Uuid | None = None
-    """A copy of the `backup-id` object's value, so that losing that object does not make the store look like another
-    one.
+    """A copy of the id in the store's `backup-id` object. If that object is lost, this copy shows that the store is
+    still the same.
     """
     settings: tuple[BrokerSettings, ...] = ()
     """The settings of each registered broker. Older releases store none."""
@@ -222,7 +225,9 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
 
     @property
     def has_settings(self) -> bool:
-        """Whether the settings of all brokers are known, and with them the retention of topics that set none."""
+        """Whether this point has the settings of all brokers. They are needed to know the retention of topics that use
+        the broker's default.
+        """
         return bool(self.settings) and all(each.values is not None for each in self.settings)
 
     @property
@@ -240,4 +245,4 @@ class Point(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The state of all partitions in a full point, or of the changed partitions in an incremental point."""
     deleted: tuple[PartitionKey, ...] = ()
     object_sizes: dict[str, int] = {}
-    """The sizes of the data objects that the ranges in this point name."""
+    """The size in bytes of each data object that this point's ranges refer to, by object key."""

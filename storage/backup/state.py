@@ -28,7 +28,9 @@ class BackupState(msgspec.Struct, frozen=True):
 
 
 def full_point(state: BackupState) -> Point:
-    """Returns a full backup point for the state, with the state's header and itself as its base."""
+    """Returns a full backup point, which lists every partition of `state`. It has the state's header, with `base` set
+    to its own number.
+    """
     partitions = tuple(state.partitions.values())
     header = replace(state.header, base=state.header.number, base_time_ms=0)
     return Point(header=header, partitions=partitions, object_sizes=_sizes(state, partitions))
@@ -45,8 +47,8 @@ def repeated_point(state: BackupState, oldest: int) -> Point:
 def incremental_point(before: BackupState, state: BackupState, only: Iterable[PartitionKey] | None = None) -> Point:
     """Returns the incremental backup point that contains the changes from `before` to `state`.
 
-    With `only`, just those partitions are compared. Both states must then have the same set of partitions, and be equal
-    in all others.
+    `only` limits the comparison to the given partitions. Both states must then have the same set of partitions, and may
+    differ only in the given ones.
     """
     changed = tuple(
         _difference(old, partition)

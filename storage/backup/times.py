@@ -20,15 +20,13 @@ from msgspec.structs import replace
 from storage.backup.points import ClockStep, PointHeader
 
 SKEW_MS: Final = 2000
-"""The tolerated clock skew between brokers.
-
-A point whose time is at most this much before the previous point's gets the previous point's time.
+"""The tolerated clock skew between brokers. If a new backup point seems older than the previous one by at most this
+much, it simply gets the previous point's time.
 """
 STEPS_MAX: Final = 100
 SAME_STEP_MS: Final = 3_600_000
-"""How much two backward clock jumps may differ in size and still count as jumps between the same two clocks.
-
-The measured sizes vary, because each includes the interval between two backup points.
+"""The tolerance within which two backward clock jumps count as equal in size, and so as caused by the same wrong clock.
+A tolerance is needed because each measured size includes the interval between two backup points.
 """
 
 
@@ -48,12 +46,12 @@ def time_of(header: PointHeader, latest: PointHeader) -> int:
 
 
 def dates_order_points(latest: PointHeader, tolerance_ms: int) -> bool:
-    """Whether a change's timestamp reliably tells which retained backup points contain it, namely all points with a
-    later time.
+    """Whether timestamps can be trusted to tell which backup points contain a change, such as a deletion.
 
-    This fails after the clock has jumped back, because a change can then be dated before points that were written
-    earlier. It also fails after the backup's history has diverged, because points from the other history lack the
-    change whatever their time.
+    Normally a change is contained in exactly the points with a later time. That is not so if the clock has jumped back
+    by more than `tolerance_ms`, because a change can then seem older than points that were written before it. Nor is it
+    so if the backup's history has diverged, because points from the other history lack the change whatever their time.
+    Only events since the oldest retained point count.
     """
     steps = (each for each in latest.clock_steps if each.before_ms - each.after_ms > tolerance_ms)
     return latest.last_divergence <= latest.oldest and all(
@@ -62,7 +60,11 @@ def dates_order_points(latest: PointHeader, tolerance_ms: int) -> bool:
 
 
 def _valid_steps(steps: Sequence[ClockStep]) -> list[ClockStep]:
-    """Returns the clock steps, with `end` cleared in each step whose apparent correction a later step has undone."""
+    """Returns the backward clock jumps, without the corrections that turned out to be false.
+
+    A step's `end` says that the clock later jumped forward again. If another backward jump has undone that forward
+    jump, `end` is cleared.
+    """
     valid: list[ClockStep] = []
     later = None
     for step in reversed(steps):

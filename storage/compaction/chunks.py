@@ -58,8 +58,9 @@ def read_chunks(
     """Yields a segment in chunks from `position` on, where a batch must start. Raises CorruptLogError if the segment
     ends within a batch.
 
-    A batch that is larger than the buffer gets memory of its own. If it is also larger than `batch_bytes_max`, which
-    may have been higher when it was written, its checksum is verified first.
+    A batch that does not fit in `buffer` is read into newly allocated memory. A batch larger than `batch_bytes_max` is
+    loaded only after its checksum has been verified. It is not simply rejected, because the limit may have been higher
+    when the batch was written.
     """
     while position < end:
         room = buffer
@@ -79,7 +80,9 @@ def read_chunks(
 
 
 def _is_sound(file: File, position: int, size: int, buffer: memoryview) -> bool:
-    """Checks a batch of the current format without holding it in memory."""
+    """Whether a batch of the current format matches its checksum. The batch is read in pieces, so it need not fit in
+    memory.
+    """
     crc, at, end = 0, position + ATTRIBUTES_POSITION, position + size
     while at < end:
         count = file.pread_into(buffer[: end - at], at)

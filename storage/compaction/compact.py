@@ -155,7 +155,10 @@ class _Pass:
         yield Replacement(target.base_offset, replaced, target.size, last_modified_ms, target.removed_tombstones_end)
 
     def _old_horizon_ms(self) -> int:
-        """Returns the modification time up to which segments may lose their old-format tombstones."""
+        """Returns the cutoff time for tombstones in the old message formats, which have no delete horizon of their own.
+
+        Such tombstones may be removed from segments that were last modified at or before this time.
+        """
         clean = [segment for segment in self._job.segments if segment.base_offset < self._job.first_dirty_offset]
         return clean[-1].last_modified_ms - self._job.delete_retention_ms if clean else 0
 
@@ -192,9 +195,11 @@ def group_segments(
 ) -> list[list[SourceSegment]]:
     """Groups adjacent segments to be merged, so that a shrinking log does not end up as a thousand small files.
 
-    A group must fit in one segment at its current size: its bytes, its index entries, and its offsets relative to the
-    first. A segment that ends at one of `lost_ends` stays alone, so that the lost files can be put back without
-    overwriting or overlapping other records. Kafka's counterpart: Cleaner.groupSegmentsBySize.
+    Even before compaction, a group must be within one segment's limits on bytes, index entries and relative offsets.
+
+    `lost_ends` are the end offsets of segments that stand in for lost files (`storage/damage/lost_ends.py`). These
+    segments are never merged, so that an operator can put the lost files back without overwriting or overlapping other
+    records. Kafka's counterpart: Cleaner.groupSegmentsBySize.
     """
     groups: list[list[SourceSegment]] = []
     size = offset_entries = time_entries = 0

@@ -16,7 +16,9 @@ class SourceSegment(msgspec.Struct, frozen=True, gc=False):
     size: int
     last_modified_ms: int
     expiry_period: int = 0
-    """The segment's `storage.retention.expiry_period`. Only segments with the same value are merged."""
+    """The time period in which the segment will expire (`storage.retention.expiry_period`). Only segments of the same
+    period are merged.
+    """
 
 
 class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):
@@ -26,7 +28,7 @@ class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):
     """The log's own directory. The segments and their indexes are read there, and replacements are written there under
     names that end with `.cleaned`."""
     segments: list[SourceSegment]
-    """The segments to compact, in order: all before the first one that may not be cleaned."""
+    """The segments to compact, in order, from the start of the log up to `end_offset`."""
     first_dirty_offset: int
     """The first offset that no earlier pass has compacted."""
     end_offset: int
@@ -63,8 +65,10 @@ class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):
     them.
     """
     keeps_last_record: bool = False
-    """Whether the record before `end_offset` stays even if it is an expired tombstone, because it is the log's last.
-    Some clients advance only by records, and many applications read until they see the last offset."""
+    """Whether to keep the record just before `end_offset` even if it is an expired tombstone. This is set if that
+    record is the last in the log. Many applications read until they reach the log's last offset, and some clients
+    advance their position only when they receive a record.
+    """
 
 
 class Replacement(msgspec.Struct, frozen=True, gc=False):
@@ -99,7 +103,7 @@ class CompactionResult(msgspec.Struct, frozen=True):
     """The final result of a compaction pass. The replacement segments are reported separately, before it."""
 
     next_dirty_offset: int
-    """Where the next pass begins: keys below it are compacted now."""
+    """The offset at which the next pass begins. The log is now compacted below it."""
     stats: CompactionStats
     tombstones_due_ms: int = 0
     """The time from which another pass can remove all tombstones that this pass kept; 0 if no such pass is needed."""

@@ -63,7 +63,9 @@ class FilterResult(NamedTuple):
 
 class KeyMap:
     def __init__(self, map_bytes: int, load_factor: float, offsets_max: int) -> None:
-        """Allocates the map. `offsets_max` is the number of offsets to be mapped at most, and caps the table's size."""
+        """Allocates the map. `offsets_max` is the most offsets that the pass will add, so that a small log gets a small
+        table.
+        """
         self._slots_allowed = max(map_bytes // ENTRY_BYTES, 2)
         slots = min(self._slots_allowed, 2 * offsets_max + 2)
         size_max = min(max(int(self._slots_allowed * load_factor), 1), slots - 1)
@@ -103,10 +105,10 @@ class KeyMap:
         return False, end_offset
 
     def put_batches(self, chunk: memoryview, position: int, first_offset: int) -> tuple[int, bool, int]:
-        """Adds the keys of consecutive simple batches from `position` on, as a fast path. The pure Python version adds
-        none.
+        """The fast path for adding keys, which only `CompiledKeyMap` implements. This version adds nothing.
 
-        Returns the position of the next unprocessed batch, followed by the two results of `put_records`.
+        It adds the keys of the batches from `position` on, until a batch needs the general path. Returns the position
+        of the first unprocessed batch, whether the map filled up, and the offset after the last added record.
         """
         return position, False, 0
 
@@ -118,7 +120,7 @@ class KeyMap:
         _OFFSET.pack_into(self._table, position + _HASH_BYTES, offset)
 
     def _get(self, key: bytes) -> int:
-        """Returns the latest offset of the key, which is 0 where the map does not have it."""
+        """Returns the latest offset of the key, or 0 if the key is not in the map."""
         position, _ = self._find(key)
         return int(_OFFSET.unpack_from(self._table, position + _HASH_BYTES)[0])
 
@@ -158,12 +160,13 @@ class KeyMap:
     def filter_batches(
         self, chunk: memoryview, position: int, rules: FilterRules, last_offsets: Buffer, target: CleanedSegment
     ) -> tuple[int, int, int, int]:
-        """Copies the retained records of consecutive simple batches to `target`, as a fast path. The pure Python
-        version copies none.
+        """The fast path for filtering, which only `CompiledKeyMap` implements. This version copies nothing.
 
-        It starts at `position`, and stops before a batch that would become empty if that batch's last offset is in the
-        sorted `last_offsets` (int64). Returns the position of the next batch, and the numbers of records read, kept,
-        and without a key.
+        It copies the retained records of the batches from `position` on to `target`, until a batch needs the general
+        path. `last_offsets` is a sorted int64 array with the last offsets of the batches that must be kept even if
+        empty. The fast path also stops before one of these batches that would become empty.
+
+        Returns the position of the first unprocessed batch, and the numbers of records read, kept, and without a key.
         """
         return position, 0, 0, 0
 
@@ -227,8 +230,11 @@ def with_horizon(batch: RecordBatch, records: Buffer, horizon_ms: int) -> bytes:
 
 
 def _new_batch(batch: RecordBatch, records: list[_DecodedRecord], new_horizon_ms: int | None) -> bytes:
-    """Returns a batch of some of the records. As Kafka writes it, its base timestamp is the delete horizon or, without
-    one, the timestamp of the first record."""
+    """Returns a copy of `batch` that contains only `records`.
+
+    As in Kafka, the base timestamp is the delete horizon if the batch has one, and otherwise the first record's
+    timestamp.
+    """
     timestamps = [
         batch.max_timestamp if batch.timestamp_type else int64(batch.base_timestamp + record.timestamp_delta)
         for record in records

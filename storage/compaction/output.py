@@ -46,7 +46,7 @@ class CleanedSegment:
         none.
         """
         self.latest_horizon_ms = 0
-        """The latest delete horizon of the written batches, other than markers; 0 if none has one."""
+        """The latest delete horizon among the data batches written so far; 0 if none has one."""
         self._written = 0
         self._buffer = buffer
         self._used = 0
@@ -96,8 +96,9 @@ class CleanedSegment:
         return self._buffer[self._used :]
 
     def places(self) -> memoryview:
-        """Returns the array in which a caller of `room` stores the size, last offset and largest timestamp of each
-        batch.
+        """Returns the array for describing the batches that are written into `room()`.
+
+        The caller stores three numbers for each batch: its size, last offset and largest timestamp.
         """
         return self._places_view[_PLACE_NUMBERS * self._places_count :]
 

@@ -1,13 +1,14 @@
 """Decides which records of a batch survive compaction.
 
-A record is kept if the map has no later offset for its key, or filled up before reaching it. A tombstone is removed
-once its batch's delete horizon has passed. The first pass that sees it writes the horizon into the batch header
-(KIP-534), which gives consumers that read from the start time to see it. The same applies to the marker of a
-transaction with no remaining batches. Records of aborted transactions are removed immediately. Control batches are
-never compared by key.
+A record is kept if the key map has no later offset for its key, or if the map became full before it reached the record.
+A tombstone is removed once its batch's delete horizon has passed. The first pass that sees a tombstone writes the
+horizon into the batch header (KIP-534). The delay gives consumers time to read the tombstone. The same applies to the
+marker of a transaction with no remaining batches. Records of aborted transactions are removed immediately. Control
+batches are never compared by key.
 
-Three kinds of batches are kept as empty batches: those with the last sequence or epoch of a known producer, the last
-batch of the pass, which preserves the log's offsets, and those that stand for a lost end of the log.
+Three kinds of batches are kept even if they lose all their records: a batch with the last sequence or epoch of a known
+producer; the last batch of the pass, which preserves the log's offsets; and a batch that stands in for lost segments
+(`storage/damage/lost_ends.py`).
 
 An unchanged batch is copied as is; a rewritten one equals the output of Kafka's cleaner byte for byte. Old-format
 batches are always converted, as in Kafka 4. Kafka's counterpart: the RecordFilter of Cleaner.cleanInto, and
@@ -161,10 +162,11 @@ class RecordFilter:
         return in_current_format(batch, records)
 
     def _shrink_offset_range(self, batch: RecordBatch) -> Buffer:
-        """Returns the batch with its offset range reduced to its records.
+        """Rebuilds a batch that was converted from an old format, so that its offset range covers only its remaining
+        records.
 
-        A batch must keep its full range only if it has producer sequences, which old formats lack, or if it is the last
-        batch of the pass. Kafka's cleaner shrinks that last batch too.
+        That is safe because old formats have no producer sequences. An empty batch is returned unchanged. So is the
+        last batch of the pass, which preserves the log's offsets, although Kafka's cleaner shrinks that batch too.
         """
         if not batch.records_count or batch.next_offset == self._job.end_offset:
             return batch.buffer

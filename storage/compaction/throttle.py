@@ -35,7 +35,7 @@ class Throttle:
     def spent(self, size: int) -> Iterator[None]:
         """Counts `size` bytes of I/O, and sleeps until the rate is within the limit.
 
-        Yields at least once, so that the caller can stop.
+        This generator yields at least once. Each yield lets the caller abort the compaction pass.
         """
         self._let_time_pass()
         self._owed += size

@@ -24,12 +24,12 @@ class TransactionTracker:
         self._aborted: dict[int, AbortedTransaction] = {}
         """The aborted transactions open at the scan's position, by producer."""
         self._met: set[int] = set()
-        """The ids of the producers whose current transaction, aborted or not, has a batch that the scan has seen."""
+        """The ids of the producers for which the scan has seen a batch of their current transaction, whether or not it
+        was aborted.
+        """
         self.still_aborted: list[AbortedTransaction] = []
-        """The aborted transactions whose batches the scan has seen, and which therefore need an entry in the new
-        transaction index.
-
-        The caller takes them for each new segment.
+        """The aborted transactions that need an entry in the new transaction index, because the scan has seen some of
+        their batches. The caller empties this list for each new segment.
         """
 
     def is_aborted(self, batch: RecordBatch) -> bool:

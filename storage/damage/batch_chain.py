@@ -50,7 +50,7 @@ class DamagedRange(NamedTuple):
     end: int
     """The position of the next valid batch, or the size of the file."""
     next_offset: int
-    """The lowest offset that a batch here could have."""
+    """The lowest offset that a batch in this range could have had: the offset after the preceding valid batch."""
     problem: str
     fault: BatchFault = BatchFault.OTHER
 
@@ -71,9 +71,8 @@ class BatchChain:
         self.next_offset = base_offset
         """The offset after the last valid batch so far."""
         self.position = 0
-        """The file position at which the scan continues.
-
-        A caller that has checked batches in `buffered` itself must advance this and `next_offset` past them.
+        """The file position at which the scan continues. A caller may check the batches in `buffered` by itself, and
+        must then advance `position` and `next_offset` past them.
         """
         self._file = TolerantReader(file, size)
         self._size = size
@@ -106,11 +105,11 @@ class BatchChain:
         *,
         may_overlap: bool = False,
     ) -> Iterator[RecordBatch | Defect]:
-        """Yields the batches that can be trusted as they are, and the holes between them.
+        """Yields the segment's valid batches, and a `Defect` for each damaged range between them.
 
-        `last_epoch` is the highest valid leader epoch, or -1 if unknown. `epoch_at` returns the expected epoch at an
-        offset, and settles which of two batches with contradicting epochs is damaged. With `may_overlap`, batches
-        beyond the segment's end offset are yielded instead of being treated as damage.
+        `last_epoch` is the highest valid leader epoch, or -1 if unknown. `epoch_at` returns the expected leader epoch
+        at an offset. If the epochs of two batches are out of order, it decides which batch is damaged. Batches beyond
+        the segment's end offset count as damage, unless `may_overlap` is set.
         """
         first: DamagedRange | None = None
         epoch = -1
@@ -164,7 +163,10 @@ class BatchChain:
     def _is_epoch_in_order(
         self, batch: RecordBatch, before: int, last: int, epoch_at: Callable[[int], int | None]
     ) -> bool:
-        """Whether the batch's epoch fits between its neighbours. `before` is the highest epoch so far."""
+        """Whether the batch's leader epoch fits between the epochs of the neighbouring batches.
+
+        `before` is the highest epoch so far, and `last` is the log's latest epoch, or -1 if unknown.
+        """
         # Accepting an epoch that is too high would put all later batches out of order.
         epoch = batch.partition_leader_epoch
         if epoch in (before, -1) or epoch == epoch_at(batch.base_offset):

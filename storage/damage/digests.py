@@ -58,7 +58,7 @@ class LogDigests(msgspec.Struct, frozen=True, array_like=True, gc=False):
     sums: bytes
     """The digests, as eight bytes for each range of offsets."""
     unknown: tuple[int, ...] = ()
-    """The numbers of the ranges that were damaged, or not read."""
+    """The indexes of the ranges that have no valid digest, because they were damaged or not read."""
 
     def __post_init__(self) -> None:
         is_valid = 0 <= self.shift <= WHOLE_LOG_SHIFT and 0 <= self.start_offset <= self.end_offset
@@ -80,7 +80,7 @@ class DigestLookup:
 
     def __init__(self, digests: LogDigests) -> None:
         self.numbers = {offset: number for number, offset in enumerate(digests.boundaries)}
-        """The number of the range that begins at each boundary."""
+        """Maps the first offset of each range to the index of that range."""
         self._totals = [0, *accumulate(unpack(f"<{len(digests.sums) // 8}Q", digests.sums))]
         self._unknown = frozenset(digests.unknown)
 
@@ -113,8 +113,9 @@ class DigestBuilder:
             self.table[slot + 1] += batch.size
 
     def begin_part(self, start_offset: int, end_offset: int) -> DigestBuilder:
-        """Returns a new, empty builder for a part of the offset range, so that a failed read of that part does not
-        corrupt this builder.
+        """Returns a new, empty builder for a part of this builder's offsets.
+
+        If reading that part fails halfway, the caller discards the new builder, and this one is unaffected.
         """
         return DigestBuilder(max(start_offset, self.start_offset), min(end_offset, self.end_offset), self.shift)
 

@@ -39,16 +39,17 @@ class BatchFault(Enum):
 
 
 class Verdict(Enum):
-    """The reaction to a defect, which depends on how strong its evidence is."""
+    """How a node treats a range of offsets that may be damaged or missing. It depends on how strong the evidence is."""
 
     HOLE = auto()
     """Reads stop at the defect until it is repaired from another replica, or an operator accepts the loss."""
     COMPARE = auto()
-    """The log is served as it is, and corrected if another replica has a record for each of the offsets."""
+    """The log is served as it is, and the range is compared with other replicas. It is repaired if another replica has
+    a record at every offset of the range.
+    """
     REPORT = auto()
-    """The missing offsets lie outside the log, so normal replication handles them.
-
-    They are reported if this replica has to lead.
+    """The missing offsets lie before or after the log, so no repair is needed beyond normal replication. They are
+    reported as missing if this replica becomes the leader.
     """
 
 
@@ -71,10 +72,11 @@ assert VERDICTS.keys() == set(Evidence)
 
 
 class Defect(NamedTuple):
-    """A range of offsets that is missing or in doubt.
+    """A range of offsets whose records are damaged or missing, or are suspected to be.
 
-    `position` and `end_position` delimit the bytes that the segment file has in their place, which may be none. Both
-    ranges exclude their ends."""
+    `position` and `end_position` give the corresponding byte range of the segment file, which may be empty.
+    `end_offset` and `end_position` are exclusive.
+    """
 
     evidence: Evidence
     start_offset: int

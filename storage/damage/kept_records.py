@@ -24,9 +24,10 @@ RANGES_MAX: Final = 20
 
 
 def merge_ranges(ranges: Iterable[range]) -> list[range]:
-    """Merges offset ranges into at most RANGES_MAX ascending ones.
+    """Sorts offset ranges, and merges those that overlap or touch.
 
-    To meet that limit, the last may include extra offsets.
+    The result has at most RANGES_MAX ranges. Any further ones are merged into the last, along with the offsets between
+    them.
     """
     merged: list[range] = []
     for each in sorted(filter(None, ranges), key=lambda each: each.start):
@@ -88,7 +89,8 @@ def save_as_stray(log: Log, ranges: Sequence[range], *, are_strays_logs: bool) -
 def _check_space(log: Log, size: int) -> None:
     """Raises DiskFullError if saving `size` bytes would take more than half of the free space.
 
-    The records may use part of the disk reserve, because tiering frees the disk only after they are saved.
+    Saving may use part of the disk's reserved space, because local retention cannot free any space until the records
+    are saved.
     """
     total, free = log.space.measure()
     if total > 0 and size > free // 2:
@@ -96,7 +98,10 @@ def _check_space(log: Log, size: int) -> None:
 
 
 def _write_segments(log: Log, ranges: Sequence[range], directory: str) -> None:
-    """Writes a file for each of the log's segments, so that none is too large for an index."""
+    """Writes the log's batches in `ranges` to segment files in `directory`, and syncs them.
+
+    Each source segment gets its own file, so that no file becomes too large for an index.
+    """
     files, segments = log.files, log.segments
     files.make_dirs(directory)
     for number, batches in groupby(_read_batches(log, ranges), lambda each: floor_of(segments, each.base_offset)):
@@ -109,7 +114,10 @@ def _write_segments(log: Log, ranges: Sequence[range], directory: str) -> None:
 
 
 def _read_batches(log: Log, ranges: Sequence[range]) -> Iterator[RecordBatch]:
-    """Yields each local batch with offsets in the ascending ranges once. Raises DecodeError for a damaged one."""
+    """Yields the log's batches that overlap `ranges`, each only once. `ranges` must be ascending.
+
+    Raises DecodeError for a damaged batch.
+    """
     offset = 0
     for offsets in ranges:
         while (offset := max(offset, offsets.start, log.local_start_offset)) < offsets.stop:

@@ -1,7 +1,8 @@
-"""Moves segments out of a log's folder that an earlier copy has left there.
+"""Moves stale segment files out of a log's folder, which are left over from copying the folder more than once.
 
-A second `rsync` without `--delete` keeps the files that retention or compaction has removed since the first. They would
-bring deleted records back, or overlap the segment that replaced them. A segment is such a leftover only if
+A second `rsync` without `--delete` keeps the files that retention or compaction has removed since the first `rsync`.
+These files would bring deleted records back, or overlap the segment that replaced them. A segment is such a leftover
+only if
 
 - the manifest of a clean shutdown omits it, and the folder has the whole log that this manifest describes; or
 - the segment before it covers its offsets.
@@ -75,8 +76,9 @@ class LeftoverSearch:
     def _is_whole(self, closed: dict[int, int], active: int, clean_end: int) -> bool:
         """Whether the folder has all segments of the manifest, at their recorded sizes.
 
-        If not, the folder was copied at another time or from another broker. Its unlisted segments may then be the only
-        ones with their records, and must stay."""
+        If not, the folder was copied at another time or from another broker. Segments that the manifest does not list
+        may then hold the only copy of some records, so they must not be moved away.
+        """
         return (
             all(self._size(base_offset) == size for base_offset, size in closed.items())
             and self._files.exists(self._path(active))
@@ -84,8 +86,10 @@ class LeftoverSearch:
         )
 
     def _set_covered_aside(self, names: Sequence[str]) -> bool:
-        """Moves away each segment whose first offsets the previous segment also has, as it does after compaction has
-        merged the two. Returns whether there was any."""
+        """Moves away each segment that overlaps the previous segment, and returns whether any was moved.
+
+        Such an overlap arises if compaction has merged the two segments, and a stale copy of the second one remains.
+        """
         bases = sorted({base_offset for base_offset, suffix in segment_files(names) if suffix in (LOG, TIME_INDEX)})
         sizes = dict(self._manifest.sizes)
         neighbours = set(pairwise(self._manifest.segments))
@@ -105,10 +109,11 @@ class LeftoverSearch:
         return has_changed
 
     def _find_covered_end(self, previous: int, base_offset: int) -> int | None:
-        """Returns the end offset of segment `previous`, if it overlaps the segment at `base_offset` with the same
-        records.
+        """Checks whether the segment at `base_offset` is a stale copy of records that the segment `previous` also has.
+        Returns the end offset of `previous` if so, and otherwise None.
 
-        Segments also overlap if a bit of an offset has flipped, or if a crash has undone a truncation.
+        Overlapping offsets alone do not prove that. Segments also overlap if a bit of an offset has flipped, or if a
+        crash has undone a truncation.
         """
         newest_ms, newest_delta = read_last_entry(self._files, self._path(previous, TIME_INDEX), TIME_INDEX_ENTRY)
         if not newest_ms or self._read_end(previous) <= base_offset:
@@ -181,7 +186,9 @@ class LeftoverSearch:
         return BatchChain(self._files.open(self._path(base_offset)), self._size(base_offset), base_offset, None)
 
     def _read_end(self, base_offset: int) -> int:
-        """Returns the offset after a segment's last whole batch. With a right index, this reads a few kilobytes."""
+        """Returns the offset after a segment's last whole batch. If the offset index is intact, this reads a few
+        kilobytes.
+        """
         size = self._size(base_offset)
         if not size:
             return base_offset
@@ -192,7 +199,9 @@ class LeftoverSearch:
 
 
 def _is_compacted_from(batch: RecordBatch, original: RecordBatch) -> bool:
-    """Whether the batch is the original, perhaps without some of its records."""
+    """Whether `batch` could be the result of compacting `original`: it is the same batch, perhaps with fewer
+    records.
+    """
 
     def list_records(of: RecordBatch) -> set[tuple[object, ...]]:
         return {(each.offset, each.timestamp, each.key, each.value) for each in of.records()}

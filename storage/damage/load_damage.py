@@ -1,4 +1,4 @@
-"""Finds the holes of a log while it is loaded.
+"""Finds a log's holes (damaged or missing offset ranges) while the log is being loaded.
 
 Reading every batch would make a start too slow. So this reads a segment only if its file size, its indexes or the
 manifest point to damage, or if crash recovery reads it anyway. The scrubber finds the remaining damage later.
@@ -45,8 +45,8 @@ class DamageSearch:
         self._outdated: list[int] = []
 
     def refuse_unless_repairable(self, problem: str) -> None:
-        """Refuses to open a damaged log that no repair could fix, such as the metadata log, by raising
-        CorruptLogError.
+        """Raises CorruptLogError if this log cannot be repaired from other replicas, as is the case for the metadata
+        log.
         """
         if self._manifest is None:
             raise CorruptLogError(self._directory, f"{problem}. {repair_advice(self._directory)}")
@@ -71,8 +71,9 @@ class DamageSearch:
             self._outdated += manifest.without_end
 
     def is_gap_a_hole(self, segment: Segment) -> bool:
-        """Whether a gap after this closed segment means that records were lost, even if the gap is beyond the recovery
-        point.
+        """Whether missing offsets after this closed segment mean that records were lost.
+
+        If so, the gap is treated as damage even beyond the recovery point.
         """
         base_offset = segment.base_offset
         return base_offset in self.lost or (base_offset in self._outdated and not segment.is_marked_unsealed())
@@ -102,17 +103,22 @@ class DamageSearch:
         return self._files.exists(log) and self._files.exists(index) and not self._files.file_size(index)
 
     def is_suspect(self, segment: Segment, suffixes: set[str]) -> bool:
-        """Whether the load has to read this segment for holes. `suffixes` are those of its files."""
+        """Whether the segment may be damaged, so that loading must read all of it.
+
+        `suffixes` are the extensions of the segment's existing files, such as `.index`.
+        """
         known = () if self._manifest is None else self._manifest.with_holes
         return segment.base_offset in (*self.lost, *self._shortened, *known) or not {INDEX, TIME_INDEX} <= suffixes
 
     def find_holes(self, segment: Segment, end_offset: int | None, synced_end: int, *, is_short: bool = False) -> None:
-        """Reads the segment, and records on it the holes that begin below `synced_end`. Later damage may be a write
-        that the crash interrupted, which recovery cuts off instead.
+        """Scans the segment for damage, and stores the damaged ranges in `segment.holes`.
 
-        `end_offset` is the offset at which the segment should end, or None if that is unknown because the segment may
-        have had unsynced records. `is_short` says that offsets missing at its end are lost, rather than removed by
-        compaction.
+        Only damage that begins below `synced_end` is stored. Later damage may be a write that the crash interrupted,
+        which recovery truncates instead.
+
+        `end_offset` is the offset at which the segment should end. It is None if that is unknown, because the segment
+        may have had unsynced records. If `is_short` is set, offsets that are missing at the segment's end count as
+        lost, not as removed by compaction.
         """
         if self._manifest is None:
             return

@@ -34,8 +34,9 @@ class SegmentReport(NamedTuple):
 
 
 def shows_compaction(segments: Sequence[Segment]) -> bool:
-    """Whether the log was evidently compacted at some time: a batch lacks some of its records, or a segment has many
-    gaps. This may read all batches."""
+    """Whether the segments show signs of compaction: a batch has fewer records than offsets, or a segment has many
+    offset gaps. This may read all batches.
+    """
     for segment in segments:
         gaps, expected = 1, segment.base_offset  # One may follow the last batch.
         for batch in segment.intact_batches(0):
@@ -49,7 +50,10 @@ def shows_compaction(segments: Sequence[Segment]) -> bool:
 
 
 def widen_gaps(segment: Segment, doubts: Sequence[Defect]) -> list[Defect]:
-    """Adds to each gap the batch after it, because that batch's offset may be what is damaged. This blocks."""
+    """Returns the suspected defects, with each offset gap extended to include the batch that follows it.
+
+    The gap may only appear because that batch's base offset is damaged. This blocks on the disk.
+    """
     widened: list[Defect] = []
     for doubt in doubts:
         if doubt.evidence is Evidence.GAP and (batch := segment.find(doubt.end_offset)) is not None:
@@ -60,11 +64,12 @@ def widen_gaps(segment: Segment, doubts: Sequence[Defect]) -> list[Defect]:
 
 
 def _has_wrong_index_ends(segment: Segment, size: int, end_offset: int, max_timestamp: int) -> bool:
-    """Whether the last index entries of the active segment contradict its batches, as they can if they were loaded from
-    damaged files.
+    """Whether the last index entries of the active segment contradict its batches. That can happen if the entries were
+    loaded from damaged index files.
 
     The arguments describe the part of the segment that was verified. The segment may have grown since, so later entries
-    are allowed, but they must point beyond that part."""
+    are allowed, but they must point beyond that part.
+    """
     offsets = segment.offset_index.tail
     times = segment.time_index.tail
     later_positions = offsets.positions[len(offsets.truncated_to(end_offset)) :]
@@ -87,15 +92,15 @@ class LogVerifier:
         self._bypasses_cache = bypasses_cache
         self._previous: Segment | None = None
         self._open: dict[int, int] | None = None
-        """The first offset of each transaction that is open after the previous segment, by producer id.
-
-        None if damage makes them unknown.
+        """The first offset of each transaction that is open after the previously verified segment, by producer id. None
+        if the open transactions are unknown because of damage.
         """
         self.report = SegmentReport([], [], False, [])
 
     def require_intact(self, segment: Segment, end_offset: int) -> None:
-        """Verifies a closed segment, and raises HoleError if it is damaged: compacting or copying it would make that
-        permanent.
+        """Verifies a closed segment, and raises HoleError if it is damaged.
+
+        Compacting or copying a damaged segment would make the damage permanent.
         """
         deque(self.steps(segment, segment.size, end_offset), 0)
         if self.report.holes or self.report.has_wrong_indexes:
@@ -105,11 +110,14 @@ class LogVerifier:
     def steps(
         self, segment: Segment, size: int, end_offset: int, digests: DigestBuilder | None = None
     ) -> Iterator[int]:
-        """Verifies the segment, and sets `report`. It yields the number of bytes read in each step, so that the caller
-        can pause. The segment may also be a repaired copy that is not yet part of the log. Its batches are added to
-        `digests`.
+        """Verifies the segment step by step, and stores the result in `report`.
 
-        If no producer snapshot gives the open transactions at its start, earlier segments are read too."""
+        This generator yields the number of bytes read in each step, so that the caller can pause. The segment may be a
+        repaired copy that is not part of the log yet. If `digests` is given, the segment's batches are added to it.
+
+        The check needs the transactions that are open at the segment's start. If no producer snapshot lists them,
+        earlier segments are read too.
+        """
         segments = self._log.segments
         first = number = floor_of(segments, segment.base_offset)
         while not self._find_open_transactions(segments, first):

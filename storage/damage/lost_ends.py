@@ -6,8 +6,9 @@ such a hole, and waiting would block all new consumers, or all producers. So the
     first segments    the log starts after them, as if retention had deleted them
     last segments     an empty batch takes their offsets, so that none is assigned twice
 
-The empty batch is in a file with the lost one's name, and later records go to a new segment. So a file that is put back
-overwrites only that batch, unless compaction has merged that file with others.
+The empty batch is in a file with the same name as the lost segment, and later records go to a new segment. So if an
+operator puts the lost file back, it overwrites only the empty batch, unless compaction has merged the segment with
+others.
 
 This applies only to files that are missing or truncated. Damaged or unreadable bytes might still be recovered, so they
 remain a hole. `broker/repair/single_replicas.py` decides which logs may do this. Everything here blocks on the disk.
@@ -38,7 +39,10 @@ def count_lost_first_segments(log: Log) -> int:
 
 
 def accept_lost_start(log: Log, now_ms: int) -> None:
-    """Moves the log's start past its lost first segments, and remembers them in case their files are put back."""
+    """Advances the log start offset past the first segments, whose files were lost.
+
+    The log remembers these segments, in case an operator puts the files back.
+    """
     if count := count_lost_first_segments(log):
         start_offset = log.log_start_offset
         earlier = log.damage.find_lost_start(log.local_start_offset)
@@ -52,11 +56,13 @@ def accept_lost_start(log: Log, now_ms: int) -> None:
 
 
 def find_lost_end(log: Log, high_watermark: int) -> range:
-    """Returns the offsets that a log has lost with its last files, or an empty range. Call this right after loading.
+    """Returns the offsets that are missing because the log's last segment files were lost, or an empty range. Call this
+    right after loading the log.
 
-    The range begins after the surviving batches, and ends at the highest offset that any file has recorded, including
-    `high_watermark` from the checkpoint. A high watermark beyond the log's end does not by itself show that files are
-    missing, because an ordinary power failure leaves that too."""
+    The range begins after the surviving batches. It ends at the highest offset that any file has recorded, including
+    the checkpointed `high_watermark`. A high watermark beyond the log's end is not enough to show that files were lost,
+    because an ordinary power failure has the same effect.
+    """
     start_offset = log.log_end_offset
     holes = [(each, hole) for each in log.segments for hole in each.holes]
     for segment, hole in reversed(holes):
@@ -76,8 +82,12 @@ def find_lost_end(log: Log, high_watermark: int) -> range:
 
 
 def _is_incomplete_batch(segment: Segment, hole: Defect) -> bool:
-    """Whether the file ends within the next batch, as it does if it was copied during a write. A batch with a damaged
-    length looks the same, but still matches its checksum."""
+    """Whether the damage is just a batch that is cut off by the end of the file, as when a file is copied during a
+    write.
+
+    A complete batch with a damaged length field also seems cut off. It is told apart by its checksum, which still
+    matches.
+    """
     if hole.fault is not BatchFault.TORN:
         return False
     data = memoryview(segment.file().pread(hole.end_position - hole.position, hole.position))
@@ -89,10 +99,10 @@ def _is_incomplete_batch(segment: Segment, hole: Defect) -> bool:
 
 def accept_lost_end(log: Log, lost: range, now_ms: int) -> None:
     """Fills the range from `find_lost_end` with an empty batch, so that new records get later offsets. The producer
-    state becomes that of the surviving batches.
+    state is rebuilt from the surviving batches.
 
-    Other truncations lower the checkpoints first. This function leaves them unchanged, so that the next start finds the
-    same loss if the node crashes in between.
+    Unlike other truncations, this one does not lower the checkpoints first. So if the node crashes halfway, the next
+    start detects the same loss again.
     """
     assert lost.start <= log.log_end_offset <= lost.stop, (lost, log)
     log_start_offset = log.log_start_offset

@@ -56,8 +56,11 @@ def find_lost_segments(
 def find_absent_segments(
     files: ReadableFiles, directory: str, sizes: Mapping[int, int], listed: Iterable[int], synced: range
 ) -> list[int]:
-    """Returns the base offsets of the segments that the manifest lists, but whose synced offsets are in no file.
-    `sizes` maps the base offset of each existing file to its size."""
+    """Returns the base offsets of the segments that the manifest lists, but that are missing from the folder.
+
+    `listed` are the base offsets in the manifest, and `sizes` maps the base offset of each existing file to its size. A
+    segment counts only if it had offsets in `synced`, and if no other file contains them.
+    """
     present = sorted(each for each, size in sizes.items() if size)
     absent = []
     end_of = cache(lambda base_offset: end_of_file(files, directory, base_offset))
@@ -71,7 +74,7 @@ def find_absent_segments(
 
 
 def end_of_file(files: ReadableFiles, directory: str, base_offset: int) -> int | None:
-    """Returns the offset after a segment's last batch, or None if it does not end with one."""
+    """Returns the offset after a segment's last batch, or None if the file does not end with a whole batch."""
     file = files.open(f"{directory}/{file_name(base_offset, LOG)}")
     end_offset, valid_bytes = end_of_batches(file, 0, file.size(), base_offset)
     return end_offset if 0 < valid_bytes == file.size() else None
@@ -117,13 +120,12 @@ def find_shortened_segments(
 
 
 def find_outdated_segments(files: ReadableFiles, directory: str, names: Sequence[str], from_offset: int) -> list[int]:
-    """Returns the base offsets of closed segments that are followed by lost records, in a copy of a compacted log. It
-    checks the segments from the one with `from_offset` on.
+    """Detects records that were lost because a compacted log was copied while the node ran. Returns the base offset of
+    the segment before each such loss. Only the segments from `from_offset` on are checked.
 
-    Suppose that a file copy of a running node has copied segment A, and compaction then merges A and B into a new A.
-    The copy never gets B, and the gap looks like ordinary compaction. But the copied time index of A belongs to the
-    merged segment, or is missing, and that reveals the loss. The manifest would reveal it only below the recovery
-    point.
+    Suppose that a file copy has copied segment A, and compaction then merges A and B into a new A. The copy never gets
+    B, and the gap looks like ordinary compaction. But A's time index is copied later, so it belongs to the merged
+    segment or is missing, and that reveals the loss. The manifest would reveal the loss only below the recovery point.
     """
     present = set(names)
     ends = dict(pairwise(base_offsets_of(names)))

@@ -45,8 +45,9 @@ class RecordHash(msgspec.Struct, frozen=True, array_like=True, gc=False):
     offset: int
     hash: int
     is_certain: bool
-    """Whether a neighbouring batch confirms the offset, which no checksum covers. Records of old formats are never
-    certain, because compaction converts them."""
+    """Whether the record's offset is known to be correct. No checksum covers a batch's base offset, so a neighbouring
+    batch has to confirm it. Always False for records in old formats, because compaction converts them.
+    """
 
 
 class RangeRecords(msgspec.Struct, frozen=True, array_like=True, tag="records", gc=False):
@@ -144,7 +145,10 @@ def _hash_records(
 
 
 def _list_segments(log: ReadableLog, start_offset: int, end_offset: int) -> Iterator[tuple[Segment, int]]:
-    """Yields the segments of the range, each with its end. It yields none if retention has just passed the start."""
+    """Yields the segments from `start_offset` on, each with its end offset.
+
+    Yields nothing if retention has just deleted the segment with `start_offset`.
+    """
     segments = log.segments
     if segments[0].base_offset <= start_offset:
         for number in range(floor_of(segments, start_offset), len(segments)):
@@ -152,7 +156,11 @@ def _list_segments(log: ReadableLog, start_offset: int, end_offset: int) -> Iter
 
 
 def _read(log: ReadableLog, segment: Segment, start_offset: int, end_offset: int, max_bytes: int) -> tuple[bytes, int]:
-    """Returns the batches that end within the range, and the range's end, which is lower if there are too many."""
+    """Reads the segment's batches that end between `start_offset` and `end_offset`.
+
+    Returns their bytes, and the offset at which the read ended. That is below `end_offset` if the batches exceed about
+    `max_bytes`.
+    """
     if segment.holes:
         raise DecodeError("the segment has holes")
     position = _find_position(segment, start_offset)

@@ -1,4 +1,5 @@
-"""Writes the repaired copy of a closed segment, which then replaces it as a compacted one would.
+"""Writes a repaired copy of a closed segment. The copy is then swapped into the log in the same way as a compacted
+segment.
 
 Nothing is patched in place: a crash leaves the old segment or the new one, and bad sectors are not used again. All of
 this blocks on the disk.
@@ -47,7 +48,11 @@ def check_space_for_copy(space: DiskSpace, size: int) -> None:
 
 
 class SegmentCopy:
-    """A new file for a damaged segment. Call `create`, add old bytes and fetched batches in order, and `finish`."""
+    """The repaired copy of a damaged segment, while it is being written.
+
+    Call `create`, then add the old segment's intact bytes and the fetched batches in offset order, and then call
+    `finish`.
+    """
 
     def __init__(self, log: Log, old: Segment, end_offset: int) -> None:
         self._log = log
@@ -75,7 +80,10 @@ class SegmentCopy:
             self.append(data)
 
     def keep(self, position: int, end: int) -> None:
-        """Copies bytes of the old segment. Those beyond the end of a shortened file become zeros."""
+        """Appends the old segment's bytes from `position` to `end` to the copy.
+
+        If the old file is shorter than `end`, the missing bytes are written as zeros.
+        """
         if position < end:
             file = TolerantReader(open_uncached(self._log.files, self._old.path()), end)
             for start in range(position, end, COPIED_BYTES):
@@ -90,11 +98,11 @@ class SegmentCopy:
             self.new.set_holes([*self.new.holes, defect._replace(position=position, end_position=self.new.size)])
 
     def keep_part(self, hole: Defect, offsets: range) -> None:
-        """Keeps `offsets` as a hole in the copy, when other replicas could supply only the rest of `hole`.
+        """Marks `offsets` as still damaged in the copy. They are the part of `hole` that no other replica could supply.
 
-        The file needs invalid bytes there, or the next scan would take the missing offsets for an ordinary gap. So the
-        old hole's bytes are copied, or else a batch header with an invalid magic value is written. Zeros are avoided,
-        because they would crash librdkafka if another release served them.
+        The file needs invalid bytes at that place, or the next scan would take the missing offsets for an ordinary gap.
+        So the old damaged bytes are copied, or else a batch header with an invalid magic value is written. Zeros are
+        avoided, because they would crash librdkafka if another release served them.
         """
         new = self.new
         position = new.size

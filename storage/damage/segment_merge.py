@@ -55,9 +55,8 @@ class SegmentMerge:
     def __init__(self, old: Segment, copy: SegmentCopy, dependent: range, clean_end: int) -> None:
         """Prepares the merge of one segment.
 
-        `dependent` are the offsets at which local data batches are dropped if the source replica lacks them.
-        `clean_end` is the offset up to which this log is compacted, so that its tombstones below that offset have
-        already taken effect.
+        Within the offsets `dependent`, a local data batch is dropped if the source replica does not have it.
+        `clean_end` is the offset up to which this log is compacted. The tombstones below it have already taken effect.
         """
         self._holes = old.holes
         self._copy = copy
@@ -95,7 +94,9 @@ class SegmentMerge:
                 yield batch
 
     def _merge(self, batches: Sequence[RecordBatch]) -> Iterator[RecordBatch]:
-        """Yields the source's batches and the local ones in order of offset, and only one where both have a batch."""
+        """Yields the source replica's batches and the local batches in offset order. Where they overlap, only one of
+        the two is yielded.
+        """
         for batch in batches:
             yield from self._take_local(batch.base_offset, self._dependent)
             local = self._next

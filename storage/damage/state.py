@@ -1,4 +1,4 @@
-"""What a log knows about its damage, apart from the holes, which belong to its segments."""
+"""What a log knows about its damage. Ranges that are certainly damaged are stored elsewhere, in `Segment.holes`."""
 
 from __future__ import annotations
 
@@ -30,17 +30,19 @@ class DamageState:
     shared_gaps: frozenset[int] = frozenset()
     """The end offsets of the gaps that all replicas share, as after compaction or an accepted loss."""
     is_being_merged = False
-    """Whether a repair has begun to merge the compacted segments with those of another replica."""
+    """Whether a repair has begun to merge another replica's batches into this compacted log."""
     accepted: tuple[Defect, ...] = ()
-    """The losses that the partition's only replica has accepted since the node started; see lost_ends.py."""
+    """The lost offset ranges that this log has decided to continue without, since the node started. Only a partition's
+    sole replica does that; see lost_ends.py.
+    """
     _lost_start: LostStart | None = None
     _lost_start_until = 0
     recorded_end = 0
-    """The highest offset that the recovery point, the producer snapshots or the leader epochs referred to before the
-    log was loaded.
+    """The highest offset that the recovery point, the producer snapshots or the leader epochs mentioned when the log
+    was loaded. It shows how far the log once reached.
     """
     has_lost_active_segment = False
-    """Whether the log's newest segment was found missing at the load, according to the manifest."""
+    """Whether the newest segment in the manifest was missing when the log was loaded."""
 
     def note_missing(self, defect: Defect, local_start_offset: int) -> None:
         """Records offsets that seem to be missing, so that the repair service compares or reports them."""
@@ -53,8 +55,8 @@ class DamageState:
         return self.missing if log_start_offset < self._missing_until else None
 
     def clear_missing(self) -> None:
-        """Stops reporting the missing offsets, because they are copied from another replica, or their loss was
-        accepted.
+        """Stops reporting offsets as missing. Call this when they are copied from another replica, or when their loss
+        is accepted.
         """
         self.missing = None
 

@@ -32,13 +32,17 @@ class UnconfirmedTail(NamedTuple):
 
     @property
     def is_suspect(self) -> bool:
-        """Whether damage is likely. A new epoch alone does not suggest it, because every election causes one."""
+        """Whether these batches are probably damaged. Beginning a new leader epoch is not enough, because every
+        election causes that.
+        """
         return self.gap > 0 or self.is_out_of_order
 
     def matches(self, records: Buffer) -> bool | None:
-        """Returns whether the follower may keep its tail, given the leader's `records` from `previous_end` on.
+        """Whether the unconfirmed batches at the end of the follower's log match the leader's log, so that they can be
+        kept.
 
-        Returns None if those records are empty or damaged, so that no decision is possible.
+        `records` are the leader's batches from `previous_end` on. Returns None if they are empty or damaged, so that no
+        decision is possible.
         """
         try:
             batches = list(iter_batches(records, partial_tail=True))

@@ -2,7 +2,7 @@
 
 The bytes of an unreadable block are replaced with a filler that no checksum or decoder accepts. So a bad sector takes
 the same path as any other damage: batches become a hole, and an index is rebuilt. The filler is not zeros, because a
-record may really contain those, and because they are what a torn write leaves.
+record may really contain zeros, and a torn write leaves zeros too.
 
 Many unreadable blocks at once point to a failing disk or cable. Then the error is raised, and the log directory goes
 offline with its files unchanged. Never use this module for bytes that are sent to a client.
@@ -16,7 +16,9 @@ from storage.failures import UNREADABLE
 from storage.files import BLOCK_BYTES, PositionalReader, ReadableFiles
 
 UNREADABLE_BLOCKS_MAX: Final = 64
-"""The most unreadable blocks that one read, usually of a megabyte, tolerates before it raises the disk's error."""
+"""The most unreadable blocks that one read tolerates. With more, it raises the disk's error. A read usually covers a
+megabyte.
+"""
 _FILLER: Final = b"\xba\xd5\xec\xf0" * (BLOCK_BYTES // 4)
 """The bytes that stand in for an unreadable block.
 
@@ -25,7 +27,10 @@ Each has its top bit set, so any number that begins in them is negative.
 
 
 class TolerantReader:
-    """Reads the first `size` bytes of a file, and remembers the unreadable blocks: each attempt can take seconds."""
+    """Reads the first `size` bytes of a file, and substitutes filler bytes for unreadable blocks.
+
+    It remembers these blocks and does not try them again, because each attempt can take seconds.
+    """
 
     def __init__(self, file: PositionalReader, size: int) -> None:
         self._file = file
@@ -72,8 +77,11 @@ def read_range(file: PositionalReader, size: int, position: int) -> bytes:
 
 
 def read_whole_file(files: ReadableFiles, path: str) -> bytes:
-    """Reads an index, a checkpoint or a snapshot. If any block is unreadable, the result is only filler, because most
-    of these files have no checksum."""
+    """Reads an index, a checkpoint or a snapshot.
+
+    If any block is unreadable, the whole result consists of invalid filler bytes. Most of these files have no checksum,
+    so partial damage could go unnoticed.
+    """
     try:
         return files.read_bytes(path)
     except OSError as error:

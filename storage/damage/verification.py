@@ -26,12 +26,11 @@ from storage.time_index import NO_TIMESTAMP, TimeIndex
 from storage.transaction_index import AbortedTransaction
 
 DOUBTS_MAX: Final = 8
-"""The most gaps or suspect epochs that are reported for one segment.
-
-More gaps are the work of compaction, and more suspect epochs point to a wrong checkpoint.
+"""The most offset gaps or suspect leader epochs that are reported for one segment. If there are more, the gaps come
+from compaction, or the leader epoch checkpoint is itself wrong.
 """
 _NEW_TRANSACTIONS: Final = array("q", bytes(16 * 64))
-"""Room for the transactions that begin during one call of the fast path."""
+"""A zeroed array in which the C code reports the transactions that begin during one call."""
 _NO_DIGESTS: Final = DigestBuilder(0, 0, 0)
 
 
@@ -62,7 +61,7 @@ class SegmentVerification:
         self._digests = _NO_DIGESTS
         self.holes: list[Defect] = []
         self.doubts: list[Defect] = []
-        """The defects to compare with other replicas."""
+        """The ranges that may be damaged but may also be harmless. They have to be compared with other replicas."""
         self.max_timestamp = NO_TIMESTAMP
         self.last_epoch_start: RecordBatch | None = None
         """The first batch of the segment's latest leader epoch."""
@@ -82,10 +81,11 @@ class SegmentVerification:
     def expect_transactions(
         self, open_at_start: dict[int, int], stored: Sequence[AbortedTransaction], may_be_removed: Callable[[int], bool]
     ) -> None:
-        """Sets the transactions that are open at the segment's start, and the entries of its transaction index.
+        """Makes the verification check the segment's transaction index, whose entries are `stored`.
 
-        An entry may start before the first batch that the scan finds for its transaction, if `may_be_removed` says that
-        retention or compaction could have removed the earlier batches.
+        `open_at_start` maps each producer with an open transaction at the segment's start to that transaction's first
+        offset. An index entry may claim an earlier first offset than the scan finds. That is accepted if
+        `may_be_removed` says that retention or compaction could have removed the batch at that offset.
         """
         self.open_transactions = dict(open_at_start)
         self._stored_aborted = {each.last_offset: each for each in stored}
@@ -131,7 +131,9 @@ class SegmentVerification:
         yield batches.position - reported
 
     def _note(self, defect: Defect) -> None:
-        """Adds the defect to `holes` or `doubts`, according to its verdict. A gap in a compacted log is ignored."""
+        """Adds the defect to `holes` if the damage is certain, or to `doubts` if it needs a comparison with other
+        replicas. An offset gap in a compacted log is ignored.
+        """
         if defect.verdict is Verdict.HOLE:
             self.holes.append(defect)
         elif defect.verdict is Verdict.COMPARE:

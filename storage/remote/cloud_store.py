@@ -174,7 +174,10 @@ class CloudStore:
 
 
 class _UploadSource:
-    """Counts the bytes of an upload, and keeps the iterator's exception, which obstore would wrap."""
+    """Wraps the iterator of an upload's parts, and counts their bytes.
+
+    It also saves any exception that the iterator raises, because obstore would wrap it in an error of its own.
+    """
 
     def __init__(self, parts: Iterable[Buffer]) -> None:
         self._parts = iter(parts)
@@ -272,7 +275,9 @@ def _open_s3(location: StoreLocation, endpoint: str | None, source: CredentialSo
 
 
 class _KeyProvider:
-    """Gives obstore keys that expire soon, so that it asks again and a changed file takes effect."""
+    """Supplies AWS keys to obstore. It gives them a short expiry time, so that obstore asks again soon and a changed
+    credentials file takes effect.
+    """
 
     refresh_threshold: Final = timedelta(0)
 

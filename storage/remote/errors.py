@@ -39,11 +39,11 @@ class StoreFullError(StoreAccessError):
 
 
 class WrongStoreError(StoreError):
-    """The URL leads to another store than before, such as an empty mount point."""
+    """The store's URL now points to a different store than before, for example to an empty mount point."""
 
 
 class InvalidKeyError(StoreAccessError):
-    """The store refuses the name of an object, so there is no such object."""
+    """The store rejects an object's key as invalid, so no object with that key can exist."""
 
 
 class DamagedCopyError(StoreError):
@@ -69,7 +69,7 @@ class CorruptObjectError(DamagedCopyError):
 class PartlyCorruptError(CorruptObjectError):
     """Parts of a range of an encrypted object fail authentication.
 
-    `data` holds the range, and is authentic outside of `holes`.
+    `data` holds the decrypted range. It is valid except in the byte ranges that `holes` lists.
     """
 
     def __init__(self, message: str, data: bytes = b"", holes: Sequence[range] = ()) -> None:

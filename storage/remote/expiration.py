@@ -25,7 +25,10 @@ class LocalPart(NamedTuple):
 def retained_start(
     partition: RemotePartition, lineage: Lineage, config: LogConfig, start_offset: int, local: LocalPart, now_ms: int
 ) -> Generator[None, None, int]:
-    """Returns the log start offset after retention, as a generator that yields wherever it can be interrupted."""
+    """Applies retention to a tiered log, and returns the new log start offset.
+
+    This is a generator, which yields wherever the caller may pause it.
+    """
     # Remote segments may also exist after a gap. They are part of `local`, and must not count twice.
     lineage = lineage._replace(end_offset=local.start_offset)
     first = next(_log_segments(partition.ending_from(start_offset), lineage, start_offset), None)
@@ -53,10 +56,10 @@ def retained_start(
 def expired_unreferenced(
     segments: Iterable[RemoteSegment], lineage: Lineage, config: LogConfig, now_ms: int
 ) -> Iterator[RemoteSegment]:
-    """Yields the remote segments that share no records with the log, as after an unclean election, and are past
-    retention.ms.
+    """Yields the remote segments that are past retention.ms and share no records with the log, as after an unclean
+    election.
 
-    They need their own rule, because the log start offset may never pass them.
+    Other segments are deleted when the log start offset passes them, but that may never happen to these.
     """
     for segment in segments:
         is_needed = lineage.common_end(segment) > segment.start_offset
@@ -86,8 +89,8 @@ def _log_segments(
 def obsolete_segments(partition: RemotePartition, lineage: Lineage, start_offset: int) -> Iterator[RemoteSegment]:
     """Yields the finished segments below the log start offset, oldest first.
 
-    A segment is left out if it has a later leader epoch than the log has at its start offset, because it may be part of
-    another replica's log.
+    A segment is skipped if its last leader epoch is newer than the log's epoch at `start_offset`. Such a segment may be
+    part of another replica's log.
     """
     if not lineage.epochs:
         return

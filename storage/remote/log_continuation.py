@@ -1,5 +1,7 @@
-"""Finds and checks the remote segment after which a local log restarts, and reads the leader epochs and the producer
-state at its end.
+"""Lets a local log restart at the end of its part in remote storage.
+
+This module finds and checks the last remote segment, and reads the leader epochs and the producer state at that
+segment's end.
 """
 
 from __future__ import annotations
@@ -21,7 +23,11 @@ from storage.remote.segment_metadata import RemoteSegment
 
 
 def last_remote_segment(remote: RemotePartition, offset: int, log_end_offset: int) -> RemoteSegment | None:
-    """Returns the segment that has the last tiered offset of a log."""
+    """Returns the remote segment that contains `offset`, which is the log's last offset in remote storage.
+
+    The segment must end before `log_end_offset`. If several qualify, the one with the highest leader epoch at `offset`
+    is chosen. Returns None if none qualifies.
+    """
     # After an unclean election the segments of the former leader remain for a while, with lower epochs.
     return max(
         (
@@ -50,9 +56,10 @@ def state_at_end(segment: RemoteSegment, indexes: SegmentIndexes) -> tuple[Linea
 
 @dataclass(frozen=True, slots=True)
 class FindCopyDamage:
-    """A store job that checks whether a remote segment can be read, and a log restarted after it.
+    """A store job that checks that a remote segment is readable, and has the state that a local log needs to continue
+    after it.
 
-    Returns the problem, or an empty string.
+    The job returns a description of the problem, or an empty string.
     """
 
     segment: RemoteSegment

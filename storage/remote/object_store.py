@@ -25,7 +25,8 @@ class ObjectStore(Protocol):
     def put(self, key: str, parts: Iterable[Buffer]) -> int:
         """Creates or replaces an object, with bounded memory, and returns its size.
 
-        The store may keep a part after it has asked for the next. An exception from `parts` is raised unchanged.
+        The store may still use a buffer from `parts` after it has taken the next one, so buffers must not be reused. An
+        exception from `parts` is raised unchanged.
         """
         ...
 

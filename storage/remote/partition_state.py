@@ -61,8 +61,9 @@ class Lineage(NamedTuple):
         return self.epoch_at(segment.end_offset) == segment.last_epoch
 
     def common_end(self, segment: RemoteSegment) -> int:
-        """Returns the offset at which the remote segment ends or diverges from this log; its start offset if they
-        share no record.
+        """Returns the offset up to which the remote segment has the same records as this log (exclusive).
+
+        If they share no record, that is the segment's start offset.
         """
         segment_end = segment.end_offset + 1
         for epoch, start_offset in reversed(segment.leader_epochs):
@@ -164,14 +165,20 @@ class RemotePartition:
             yield finished[index]
 
     def with_aborts(self, start_offset: int, end_offset: int) -> list[RemoteSegment]:
-        """Returns all segments that may have abort markers in the range, and some that end before it, by start
-        offset."""
+        """Returns the remote segments that may have abort markers between the two offsets, sorted by start offset.
+
+        The result may also include segments that end before `start_offset`.
+        """
         segments = self._with_aborts
         first = bisect_left(segments, start_offset - self._longest, key=_FIRST_OFFSET)
         return segments[first : bisect_left(segments, end_offset, key=_FIRST_OFFSET)]
 
     def copies(self, offset: int, lineage: Lineage) -> Iterator[RemoteSegment]:
-        """Yields the finished segments that have the log's record at the offset. Each is valid up to `common_end`."""
+        """Yields the finished remote segments that contain the same record at `offset` as the log with the leader
+        epochs `lineage`.
+
+        A segment may differ from the log at later offsets; `Lineage.common_end` says from where.
+        """
         epoch = lineage.epoch_at(offset)
         for segment in self.ending_from(offset):
             if segment.end_offset - self._longest > offset:
@@ -191,9 +198,12 @@ class RemotePartition:
         return next(self.copies(offset, lineage), None)
 
     def copied_end(self, offset: int, lineage: Lineage, limit: int, skipped: Container[Uuid] = ()) -> int:
-        """Returns the end of the gapless run of finished segments from `offset` on. The search stops beyond `limit`.
+        """Returns how far the log is in remote storage without a gap, starting at `offset`. The search stops once it
+        has passed `limit`.
 
-        A segment that diverges from the log does not count, because a follower could not start after it."""
+        Only finished segments count, except those whose id is in `skipped`. A segment that diverges from the log's
+        leader epochs (`lineage`) does not count, because a follower could not start after it.
+        """
         for segment in self.ending_from(offset):
             if offset > limit or segment.end_offset - self._longest > offset:
                 break

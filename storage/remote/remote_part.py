@@ -1,8 +1,9 @@
-"""Compares the part of a log below its local start with the finished segments. Pure.
+"""Works out which part of a tiered log can be read from remote storage. Pure.
 
 A replica's files say where its log starts and which leader epochs it has, and `__remote_log_metadata` says which
-segments exist. Either may have lost something. So the epochs are completed from the segments, and the start moves only
-over offsets that are known to be deleted. Apache Kafka has no counterpart: it trusts the replica's files.
+segments exist. Either source may be incomplete. So missing leader epochs are taken from the remote segments, and the
+log start offset advances only over offsets that are known to be deleted. Apache Kafka has no counterpart: it trusts the
+replica's files.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from storage.remote.segment_metadata import RemoteSegment
 
 class RemotePart(NamedTuple):
     epochs: list[tuple[int, int]]
-    """The log's leader epochs, completed from its segments."""
+    """The log's leader epochs with their start offsets, including those that only its remote segments record."""
     start_offset: int
     """The log start offset, raised over the offsets that are known to be deleted."""
     readable_from: int
@@ -35,8 +36,8 @@ def inspect_remote_part(
 ) -> RemotePart:
     """Works out a log's leader epochs and readable range from its finished remote segments.
 
-    `finished` is sorted by end offset, and a leader has deleted segments up to `deleted_end`. The lineage must have an
-    epoch.
+    `finished` must be sorted by end offset. `lineage` holds the leader epochs that the replica knows, and must not be
+    empty. `deleted_end` is the offset up to which a leader has deleted remote segments.
     """
     epochs, readable_from = _trace_back(finished, lineage, start_offset, local_start)
     # The epochs are cut off whenever the start moves, so their beginning is a second record of it.
@@ -66,7 +67,11 @@ def _is_deleted(segment: RemoteSegment, lineage: Lineage) -> bool:
 def _trace_back(
     finished: Sequence[RemoteSegment], lineage: Lineage, start_offset: int, local_start: int
 ) -> tuple[list[tuple[int, int]], int]:
-    """Follows the log's segments backwards from its local start. Returns its epochs, and the offset that it reached."""
+    """Walks backwards through the log's remote segments, from the local start offset to the first gap or to
+    `start_offset`.
+
+    Returns the log's leader epochs, completed from those segments, and the lowest offset that the walk reached.
+    """
     longest = max((each.end_offset - each.start_offset for each in finished), default=0)
     backwards = list(reversed(lineage.epochs_between(local_start, lineage.end_offset + 1)))
     offset = local_start
@@ -92,7 +97,10 @@ def _trace_back(
 
 
 def _predecessor(candidates: list[RemoteSegment], lineage: Lineage, offset: int, epoch: int) -> RemoteSegment | None:
-    """Returns the candidate that has the log's record before `offset`, given the `epoch` at `offset`."""
+    """Returns the remote segment among `candidates` that contains this log's record at `offset - 1`, or None.
+
+    `epoch` is the log's leader epoch at `offset`.
+    """
     possible = [each for each in candidates if each.epoch_at(offset - 1) <= epoch]
     is_epoch_known = lineage.epochs[0][1] < offset
     for segment in possible:

@@ -54,7 +54,7 @@ def topic_folder(segment: RemoteSegment) -> str:
 
 
 def segment_name(segment: RemoteSegment) -> str:
-    """Returns the common start of the keys of a segment's objects."""
+    """Returns the key prefix that all objects of a remote segment share."""
     return f"{topic_folder(segment)}{segment.partition}/{segment.start_offset:020d}-{uuid_to_string(segment.id)}"
 
 

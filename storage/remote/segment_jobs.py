@@ -63,7 +63,9 @@ _DECODING_LOCK: Final = threading.Lock()
 
 @dataclass(frozen=True, slots=True)
 class CopySegment:
-    """Uploads the first `size` bytes of the passed file with their indexes. Returns the size of the three objects."""
+    """A store job that uploads the first `size` bytes of a segment file, its indexes and its manifest. The job returns
+    the total size of these three objects.
+    """
 
     name: str
     size: int
@@ -153,7 +155,9 @@ def _indexes_size(manifest: Manifest) -> int:
 
 @dataclass(frozen=True, slots=True)
 class VerifySegment:
-    """Checks that the objects of a segment exist, are its own and can be read, without downloading its records."""
+    """A store job that checks a remote segment without downloading its records. Its objects must exist, be readable,
+    and belong to this segment.
+    """
 
     segment: RemoteSegment
     key_pairs: tuple[KeyPair, ...] = ()
@@ -178,7 +182,9 @@ class LoadedIndex(NamedTuple):
     size: int
     """The size of the index's file."""
     damage: str | None = None
-    """Why an offset or time index is unusable. `entries` is empty then, which is correct but slow."""
+    """Why the offset or time index is unusable, or None. If it is unusable, `entries` is empty, so lookups are slow but
+    still correct.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -236,7 +242,9 @@ def _decrypt_index(data: Buffer, manifest: Manifest, key_pairs: tuple[KeyPair, .
 
 @dataclass(frozen=True, slots=True)
 class DownloadRange:
-    """Writes a range of the original segment to the start of the passed file."""
+    """A store job that downloads a byte range of a remote segment, and writes it to the start of the job's file,
+    decrypted and decompressed.
+    """
 
     name: str
     size: int

@@ -42,7 +42,9 @@ class SegmentState(IntEnum):
 
 
 class RemoteSegment(msgspec.Struct, frozen=True, gc=False, kw_only=True):
-    """One attempt to copy a segment. Each attempt has a new id."""
+    """The metadata of one upload of a segment to remote storage. If an upload is retried, each attempt has its own
+    id.
+    """
 
     topic: str
     topic_id: Uuid
