@@ -118,9 +118,7 @@ def plan_keep(
 
 
 def describe_tiered_records(name: TopicPartition, broker: int, reply: RecopyReply) -> Iterator[str]:
-    """Yields messages about the offsets at which tiered storage has, or may have, records that `keep-replica`
-    discards.
-    """
+    """Yields messages on the offsets where tiered storage has, or may have, records that `keep-replica` discards."""
     for ranges, verb in (
         (reply.wrong_offsets, "has"),
         (reply.unchecked_offsets, "could not be compared, and may have"),

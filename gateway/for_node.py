@@ -1,9 +1,10 @@
 """The process that a node starts at the first connection to its console, registry or REST proxy.
 
-`broker/web/gateway.py` passes it the listening sockets and a message that describes the services. Each service is
-created at its first request. The process exits after a while without requests, or when its standard input closes
-because the node is gone, even if it was killed. It also exits when a certificate is renewed, so that the next process
-uses the new one.
+`broker/web/gateway.py` passes the process its listening sockets and a message that describes the services. Each service
+is created at its first request.
+
+The process exits after a while without requests. It also exits when its standard input closes, which happens whenever
+the node stops or is killed. And it exits when a certificate is renewed, so that the next process uses the new one.
 """
 
 from __future__ import annotations
@@ -56,7 +57,7 @@ class LaunchSpec(msgspec.Struct):
     host: str
     """The host name under which other machines reach the service."""
     client: dict[str, str]
-    """The properties of a client of the node, without a login."""
+    """The Kafka client properties for connecting to the node, without credentials."""
     properties: dict[str, str]
     is_read_only: bool
     base_path: str
@@ -74,7 +75,10 @@ class LaunchSpec(msgspec.Struct):
 
 
 class _LogForwarder(logging.Handler):
-    """Sends this process's log records to the node, which logs them and records the registry's denials."""
+    """Sends this process's log records to the node.
+
+    The node logs them, and keeps track of the requests that the registry has denied.
+    """
 
     def emit(self, record: logging.LogRecord) -> None:
         try:
@@ -159,7 +163,10 @@ def _api(spec: LaunchSpec, registry: LaunchSpec | None, bound: tuple[str, int]) 
 
 
 def _registry_client_properties(registry: LaunchSpec | None) -> dict[str, str]:
-    """Returns the properties of a client of this process's registry. With https it trusts that one certificate."""
+    """Returns the client properties for connecting to the Schema Registry that runs in this process.
+
+    With HTTPS, the client trusts only the registry's own certificate.
+    """
     if registry is None:
         return {}
     client_properties = {REGISTRY_URL: registry.url}

@@ -20,9 +20,7 @@ class Check(NamedTuple):
     gaps: frozenset[str] | None = frozenset()
     """The brokers and parts that could not be checked; None stands for the whole cluster."""
     undecided: frozenset[FindingKey] = frozenset()
-    """The problems that can be neither confirmed nor ruled out yet, because a node has not collected data for long
-    enough.
-    """
+    """The problems that can be neither confirmed nor ruled out yet, because a node has too little data so far."""
     situation: Situation = Situation()
 
 

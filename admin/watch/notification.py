@@ -43,9 +43,7 @@ class Notification(NamedTuple):
     effect: str = ""
     """What the findings mean for applications, and their cause."""
     is_undecided: bool = False
-    """Whether the first check of `doctor --watch` found a problem that has not yet lasted long enough to be
-    reported.
-    """
+    """Whether the first check of `doctor --watch` found a problem that is still too recent to be reported."""
 
     @property
     def title(self) -> str:

@@ -29,7 +29,7 @@ class Authenticator(Protocol):
 
 
 class PasswordAuthenticator:
-    """Logs users in with the console's own password. They all share the console's Kafka login."""
+    """Logs users in with the console's own password. All users then access Kafka with the console's credentials."""
 
     def __init__(self, password: str, user_context: UserContext) -> None:
         self._digest = _digest(password)
@@ -52,7 +52,10 @@ class SaslAuthenticator:
         self._new_context = new_context
         self._lock = threading.Lock()
         self._contexts: OrderedDict[Credentials, UserContext] = OrderedDict()
-        """The cached user contexts, keyed by the whole credentials, because a user and a token may share a name."""
+        """The cached user contexts.
+
+        The key is the complete credentials, and not only the name, because a user and a token may have the same name.
+        """
 
     def fields(self) -> Collection[str]:
         offered = self._logins.mechanisms()

@@ -13,7 +13,10 @@ from urllib.parse import urlsplit
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 _LINK: Final = re.compile(r' (?:href|src|action|formaction|data-(?:load|live-from|copy))="(?=/)')
-"""Matches the start of an absolute link in HTML. User data cannot match, because its quotes are escaped."""
+"""Matches an HTML attribute whose value is a URL that begins with a slash.
+
+Text from users cannot match, because its quotes are escaped in the HTML.
+"""
 
 
 def prefix_links(html: str, base_path: str) -> str:
@@ -21,7 +24,10 @@ def prefix_links(html: str, base_path: str) -> str:
 
 
 class BasePathMiddleware:
-    """Serves the console under a path prefix. It also accepts paths without it, because many proxies remove it."""
+    """Serves the console under a path prefix.
+
+    Requests without the prefix are accepted too, because many proxies remove it.
+    """
 
     def __init__(self, app: ASGIApp, base_path: str) -> None:
         self._app = app

@@ -21,12 +21,12 @@ class TopicRow(NamedTuple):
     partitions: int
     replicas: int
     records: int | None
-    size: int | None
-    """The topic's size in bytes, or None unless the brokers report it for all partitions.
+    """The number of offsets in the topic, or None unless it is known for all partitions.
 
-    Likewise, `records` is None unless it is known for all partitions. That field counts offsets, so it includes
-    transaction markers and records removed by compaction.
+    This includes transaction markers, and records that compaction has removed.
     """
+    size: int | None
+    """The topic's size in bytes, or None unless the brokers report it for all partitions."""
     records_per_s: float
     trouble: str
     """A short description of a problem with the topic's partitions; empty if there is none."""
@@ -41,10 +41,10 @@ class ClusterView:
     rates: Rates
     starts: Mapping[TopicPartition, int]
     sizes: Mapping[TopicPartition, int]
-    """The bytes of each partition, as its leader has them."""
+    """The size of each partition's log on its leader, in bytes."""
     points: tuple[Point, ...] = ()
     has_rates: bool = True
-    """Whether the rates are meaningful. False for the first poll, because a rate needs two."""
+    """Whether the rates are meaningful. False for the first poll, because computing a rate takes two polls."""
     remote_sizes: Mapping[TopicPartition, int] = field(default_factory=dict)
     """The bytes of each tiered partition in remote storage."""
     time_lags: Mapping[str, TimeLag] = field(default_factory=dict)
@@ -76,8 +76,8 @@ class ClusterView:
     def count_nodes(self, checked: NodeStates) -> NodeStates:
         """Returns the nodes that are up and down.
 
-        A poll knows only the brokers that are unfenced or hold replicas. The states of all other nodes, such as
-        dedicated controllers, come from `checked`, the last result of `doctor`.
+        The console's own poll covers only the brokers that are unfenced or hold replicas. The states of all other
+        nodes, such as dedicated controllers, are taken from `checked`, which is the last result of `doctor`.
         """
         listed = {each.id for each in self.snapshot.brokers}
         brokers = listed | list_replica_holders(self.snapshot)

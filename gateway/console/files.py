@@ -58,7 +58,10 @@ def all_records(request: Request) -> Response:
 
 
 async def _stream(first: bytes, rest: Generator[bytes, None, None], *, is_csv: bool) -> AsyncIterator[bytes]:
-    """Yields a download's pieces, and stops when the browser disconnects, even while a search finds nothing."""
+    """Yields the chunks of a download.
+
+    It stops when the browser disconnects, even during a search that is finding no records.
+    """
     piece: bytes | None = first
     try:
         while piece is not None:
@@ -74,7 +77,7 @@ async def _stream(first: bytes, rest: Generator[bytes, None, None], *, is_csv: b
 
 
 def part_of_record(request: Request) -> Response:
-    """Returns the bytes of a key or a value as they are."""
+    """Returns a download of a record's key or value, with the bytes unchanged."""
     part, offset = request.path_params["part"], request.path_params["offset"]
     if part not in ("key", "value"):
         raise HTTPException(404)
@@ -88,5 +91,8 @@ def part_of_record(request: Request) -> Response:
 
 
 def _saved_as(name: str) -> dict[str, str]:
-    """Returns the header that makes a response a download. `name` is made from a topic name, so needs no escaping."""
+    """Returns the Content-Disposition header for a download with the file name `name`.
+
+    The name is derived from a topic name, so it needs no escaping.
+    """
     return {"content-disposition": f'attachment; filename="{name}"'}

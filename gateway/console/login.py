@@ -24,7 +24,10 @@ LOG_IN: Final = "/login"
 LOG_OUT: Final = "/logout"
 COOKIE: Final = "barnabas-console-session"
 FORM_BYTES_MAX: Final = 128 << 10
-"""The size limit of the login form. It is low because anyone can send it, but fits a bearer token."""
+"""The size limit of a submitted login form.
+
+It is low, because the sender is not authenticated yet, but large enough for a bearer token.
+"""
 
 
 def without_login(app: ASGIApp, user_context: UserContext) -> ASGIApp:

@@ -1,7 +1,7 @@
 """Polls the cluster in a thread while a page is open.
 
-Pages show the last poll, so none waits for the whole cluster, and all users of one login share the work. The thread
-ends after a while without requests, and the next request starts another.
+Pages show the result of the last poll, so no page has to wait for the whole cluster. All viewers with the same login
+share one poller. The thread ends after a while without requests, and the next request starts a new one.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ from protocol.messages.describe_cluster import DescribeClusterRequest, DescribeC
 PAUSE_S: Final = 2.0
 """The poll interval. It is longer if a poll takes longer."""
 FIRST_PAUSE_S: Final = 0.5
-"""The pause after the first poll. It is short, so that the first rates appear soon."""
+"""The pause after the first poll. It is short, because rates can be shown only after the second poll."""
 WATCHED_S: Final = 20.0
 """How long polling continues after the last request."""
 FIRST_POLL_S: Final = 15.0

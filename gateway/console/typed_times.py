@@ -11,10 +11,11 @@ from common.quantities import parse_timestamp
 
 
 def parse_time(text: str, zone: str = "") -> int:
-    """Returns milliseconds for a date and time, or for an age such as `2h`. Raises ClientError.
+    """Parses a date and time, or an age such as `2h`, into milliseconds since 1970. Raises ClientError.
 
-    `zone` applies to a time without one. It is an offset such as +02:00, which the browser computes for the typed day,
-    or a name such as Europe/Berlin. The default is UTC, in which pages without scripts show times.
+    `zone` is used if the text has no time zone. It is either a name such as Europe/Berlin, or an offset such as +02:00,
+    which the browser computes for the typed day. The default is UTC, because pages show times in UTC if JavaScript is
+    off.
     """
     try:
         when = datetime.fromisoformat(text)

@@ -47,7 +47,7 @@ class ConsoleConfig(NamedTuple):
     """Whether commands find the cluster without options, as after `barnabas init`."""
 
     def find_address(self, request: Request) -> str:
-        """Returns the cluster's address for the person who has sent a request."""
+        """Returns the bootstrap address to show to the viewer who sent this request."""
         if not self.advertised:
             return self.bootstrap
         return str(choose_viewer_address(self.advertised, request.headers.get("host", "")))

@@ -1,7 +1,8 @@
-"""Protects the console with an access key, if the console would give visitors access that they otherwise lack.
+"""Protects the console with an access key.
 
-That is the case if the gateway has its own Kafka credentials, or accepts connections from other machines. The key is
-part of the URL that is printed at startup. After the first visit, a cookie takes its place.
+The key is needed if the console would give visitors access that they do not otherwise have. That is the case if the
+gateway has its own Kafka credentials, or accepts connections from other machines. The key is part of the URL that is
+printed at startup. After the first visit, a cookie takes its place.
 """
 
 from __future__ import annotations
@@ -50,8 +51,10 @@ class AccessKeyMiddleware:
 
 
 def cookie_of(request: Request, name: str) -> str:
-    """Returns a cookie name that includes the port, because cookies are shared with consoles on a host's other
-    ports."""
+    """Returns the cookie name `name` with this server's port added.
+
+    Browsers share cookies between all ports of a host, so two consoles on one host need different names.
+    """
     return f"{name}-{request.headers.get('host', '').rpartition(']')[2].partition(':')[2] or 80}"
 
 
@@ -62,7 +65,10 @@ def here(request: Request) -> str:
 
 
 def within(address: str) -> str:
-    """Turns an address into a path on this server, for a safe redirect. Two leading slashes would name another host."""
+    """Turns a redirect target into a path on this server, so that the redirect cannot lead to another site.
+
+    For example, a browser would read `//example.com` as another host.
+    """
     return "/" + quote(address, safe="/?&=%+").lstrip("/")
 
 

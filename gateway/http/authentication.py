@@ -14,7 +14,10 @@ from gateway.http.executor import KeyedExecutor
 from gateway.http.logins import USERS_MAX, AuthenticatedUser, Credentials, Logins, Password, Token
 
 RECENT_S: Final = 1.0
-"""How long a header's result is cached, so that a burst of requests needs no thread for authentication."""
+"""How long the result of authenticating an Authorization header is cached.
+
+A burst of requests then does not need a thread for each authentication.
+"""
 THREADS_MAX: Final = 32
 _CHALLENGE: Final = {"www-authenticate": 'Basic realm="barnabas", charset="UTF-8"'}
 

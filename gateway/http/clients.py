@@ -46,8 +46,9 @@ class ClientPool:
     def lend_without_limit(self, *, is_for_writing: bool = False) -> Iterator[Client]:
         """Lends a client without waiting for a free slot, for callers that limit their concurrency themselves.
 
-        A client that a broker has throttled is lent only for writing, and is preferred for that. So writes cannot evade
-        their quota, and the throttling delays no other request.
+        `is_for_writing` says that the client will produce records. Such a call gets a client that a broker has
+        throttled, if there is one, and other calls never do. So writes cannot evade their quota, and the throttling
+        delays no other request.
         """
         since, client = self._take(is_for_writing)
         is_usable = False
@@ -67,13 +68,19 @@ class ClientPool:
                 client.close()
 
     def check_login(self) -> None:
-        """Logs in on a new connection, because an open one may outlast its password. Raises ClientError."""
+        """Checks that the pool's credentials are still valid. Raises ClientError if not.
+
+        It logs in on a new connection, because an open connection may keep working after its password has changed.
+        """
         with self.connect() as client:
             client.known_addresses = self._known_addresses
             client.view()
 
     def close(self) -> None:
-        """Closes the idle clients. Requests can still borrow one, and it is closed when it comes back."""
+        """Closes the idle clients.
+
+        Requests can still borrow a client afterwards, but it is closed when they return it.
+        """
         with self._lock:
             self._is_closed = True
             idle, self._idle = self._idle, []

@@ -20,7 +20,7 @@ WAIT_S: Final = 10.0
 
 
 class BusyError(UnreachableError):
-    """The work has not begun, because other work with its key has taken too long."""
+    """A piece of work was not started, because it waited too long for other work with the same key."""
 
 
 class _Limit(asyncio.Semaphore):
@@ -38,9 +38,10 @@ class KeyedExecutor:
         self._limits: dict[Hashable, _Limit] = {}
 
     async def run(self, key: Hashable, work: Callable[[], T], user: str = "") -> T:
-        """Runs blocking work on a thread once its key has a free slot. Raises BusyError if that takes too long.
+        """Runs blocking work on a thread, after waiting if too much other work with the same `key` is running.
 
-        Each `user` has separate keys, and at most a quarter of the threads.
+        Raises BusyError if the wait is too long. Keys are counted separately for each `user`, and one user gets at most
+        a quarter of the threads.
         """
         return await self.admit(key, lambda: self.on_thread(work), user)
 

@@ -27,7 +27,10 @@ READING_S: Final = 30.0
 
 
 def browser_id_of(request: Request) -> str:
-    """Returns the browser's id from its cookie, or a new id, which `remember` then stores."""
+    """Returns the browser's id from its cookie.
+
+    If there is none, it returns a new id, which `remember` stores in the cookie later.
+    """
     known = request.cookies.get(COOKIE)
     if known is None:
         known = request.scope.setdefault("barnabas.browser_id", secrets.token_urlsafe())
@@ -40,12 +43,12 @@ def remember(request: Request, response: Response) -> None:
 
 
 def token_of(request: Request) -> str:
-    """Returns the value of the TOKEN field in this browser's forms."""
+    """Returns the CSRF token that this browser's forms must carry."""
     return sha256(f"form {browser_id_of(request)}".encode()).hexdigest()
 
 
 async def form_of(request: Request, bytes_max: int = BODY_BYTES_MAX) -> dict[str, str]:
-    """Returns the fields of a form. Raises HTTPException where it does not come from a page of this server."""
+    """Returns the fields of a submitted form. Raises HTTPException if it does not come from a page of this server."""
     body = bytearray()
     try:
         async with asyncio.timeout(READING_S) as timeout:

@@ -45,7 +45,7 @@ class Refusal(NamedTuple):
 
 
 def refusal_of(method: str, headers: Mapping[str, str], names: Collection[str]) -> Refusal | None:
-    """Returns why a request is refused; None where it may pass. The names of `headers` are in lower case."""
+    """Returns why a request must be rejected, or None if it is allowed. The names in `headers` must be lower case."""
     host = headers.get("host", "")
     name = host_name(host)
     if name is None or not is_own(name, names):
@@ -94,7 +94,7 @@ class Guard:
 
 
 class ApiGuard:
-    """Keeps other sites' pages away from an API. Requests from programs pass."""
+    """Rejects API requests that web pages of other sites send. Requests from programs other than browsers pass."""
 
     def __init__(
         self, app: ASGIApp, names: Collection[str] | None, origins: str = "", methods: str = "", headers: str = ""

@@ -69,7 +69,7 @@ class AuthenticatedUser(NamedTuple):
 
 
 class _Login(NamedTuple):
-    """A `Login` for credentials that are already known, and so is always ready."""
+    """An implementation of `Login` for fixed credentials. It has nothing to fetch, so it is always ready."""
 
     client: NewClient
     is_ready: bool = True
@@ -142,9 +142,10 @@ class Logins:
             each.user.clients.close()
 
     def _is_still_valid(self, key: bytes, known: _CachedLogin) -> bool:
-        """Checks a cached login at the cluster if that is due, and forgets it if it is rejected.
+        """Whether a cached login is still valid.
 
-        Raises ClientError if the cluster is unavailable.
+        If its last check is too old, the login is tried at the cluster again, and is removed from the cache if the
+        cluster rejects it. Raises ClientError if the cluster is unavailable.
         """
         if known.is_recent(self._clock()):
             return True

@@ -20,8 +20,11 @@ FIRST_REQUEST_S: Final = 30.0
 
 
 class _ResponseTransport:
-    """Sends the head of one response together with the start of its body, if that follows in the same loop iteration.
-    uvicorn writes them separately, which takes two system calls and wakes the client twice."""
+    """Combines the headers of an HTTP response and the start of its body into one write.
+
+    This works if the body follows in the same iteration of the event loop. uvicorn writes the two separately, which
+    takes two system calls and wakes the client twice.
+    """
 
     def __init__(self, transport: asyncio.Transport, loop: asyncio.AbstractEventLoop) -> None:
         self._transport = transport
@@ -54,7 +57,10 @@ class _ResponseTransport:
 
 class HttpProtocol(HttpToolsProtocol):
     _unfinished_bytes = 0
-    """The bytes that have arrived since the parser last delivered a head or a piece of a body. Trailers count too."""
+    """The bytes received since the parser last delivered complete headers or a piece of the body.
+
+    This count is used to limit the size of headers and trailers.
+    """
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)

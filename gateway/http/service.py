@@ -24,7 +24,10 @@ class ServiceConfig(NamedTuple):
     addresses: Sequence[Address]
     """The cluster's bootstrap addresses."""
     settings: Settings
-    """The service's own client settings. Users' logins share their protocol and trust store."""
+    """The service's own Kafka client settings.
+
+    The clients of logged-in users take their security protocol and trust store from these settings.
+    """
     url: str
     """The URL at which other processes reach the service: `scheme://host:port`."""
     properties: Mapping[str, str]

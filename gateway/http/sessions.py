@@ -67,7 +67,7 @@ class LoginRateLimiter:
     def allow(self, source: str) -> bool:
         """Counts a login attempt, and returns whether it may proceed.
 
-        Counting first also limits concurrent attempts.
+        The attempt is counted before its result is known, so that the limit also covers concurrent attempts.
         """
         now_s = self._clock()
         while self._counts and now_s - next(iter(self._counts.values()))[0] >= ATTEMPTS_S:
@@ -84,5 +84,8 @@ class LoginRateLimiter:
 
 
 def _key(text: str) -> bytes:
-    """Hashes a token or source for use as a dict key: the size is fixed, and lookup times reveal nothing."""
+    """Hashes a session token or a client's source, for use as a dictionary key.
+
+    The hash has a fixed size, and the timing of a lookup reveals nothing about the token.
+    """
     return sha256(text.encode(errors="replace")).digest()

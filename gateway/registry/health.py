@@ -20,8 +20,8 @@ class HealthCheck:
     async def answer(self, request: Request) -> object:
         """Handles a health check request.
 
-        If the login is rejected, the health is still checked, and a failure is returned instead of the 401. So a
-        monitor with an outdated password still sees failures.
+        The health is checked even if the request's login is rejected. If the registry is unhealthy, the response
+        reports that instead of a 401. So a monitor with an outdated password still sees failures.
         """
         try:
             if self._authenticator is not None:

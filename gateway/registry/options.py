@@ -41,7 +41,10 @@ class Options(NamedTuple):
     heartbeat_interval_ms: int = 1000
     rebalance_timeout_ms: int = 30_000
     timeout_ms: int = 20_000
-    """How long a request waits for the topic and a leader. It outlasts the session of a killed leader."""
+    """How long a request waits for the schemas topic and for a leader.
+
+    The default is longer than the group's session timeout, so a request survives the replacement of a killed leader.
+    """
     level: str = "BACKWARD"
     validates_new_schemas: bool = True
     validates_fields: bool = False

@@ -167,10 +167,10 @@ class Registry:
         return await self._change(row, request, body, user) if known is None else known
 
     def _prepare(self, row: Route, call: Call) -> Any:
-        """Returns the response if a request needs no change, and otherwise None.
+        """Returns the response if the request would change nothing, and otherwise None.
 
-        If a change is needed, the leader also does a dry run of it. That caches the parsed schemas and their
-        comparisons, so the writer thread does not have to compute them.
+        If a change is needed, the leader also does a dry run of it. The dry run caches the parsed schemas and their
+        comparisons, so that the writer thread does not have to compute them.
         """
         assert row.shortcut is not None
         known = row.shortcut(call)
@@ -284,7 +284,7 @@ class Registry:
 
 
 async def _run(executor: KeyedExecutor, request: Request, work: Callable[[], Any]) -> Any:
-    """Runs a request's work on a thread, queued only behind requests with the same method and path."""
+    """Runs a request's work on a thread. The work waits only for other requests with the same method and path."""
     try:
         return await executor.run((request.method, request.scope["raw_path"]), work)
     except BusyError as error:
@@ -302,7 +302,10 @@ def _is_retriable(problem: ClientError | None) -> bool:
 
 
 def _is_once_only(request: Request) -> bool:
-    """Whether a request must not be retried, because repeating a DELETE of `latest` would delete a second version."""
+    """Whether a request must not be retried.
+
+    For example, repeating a DELETE of the version `latest` would delete a second version.
+    """
     return request.method == "DELETE" and not request.names.get("version", "1").isdecimal()
 
 

@@ -42,12 +42,12 @@ ON_LOOP_S: Final = 0.5
 REGISTRY_S: Final = 30.0
 ADVERTISING: Final = ("advertised.listeners", "host.name")
 OPAQUE: Final = "token"
-"""The user name for any bearer token that has no subject."""
+"""The user name that is shown for a bearer token without a subject claim."""
 
 
 class _Kept(NamedTuple):
     producers: deque[Producer]
-    """The idle producers: at most as many as the threads that a user can have at once."""
+    """The user's idle producers. There are never more of them than the threads that one user may use at once."""
     subjects: Subjects | None
 
 
@@ -83,16 +83,18 @@ class Caller:
     async def run(self, key: Hashable, work: Callable[[], T], *, uses_registry: bool = False) -> T:
         """Runs blocking work on a thread.
 
-        Raises BusyError if it waits too long for the caller's other work with `key`.
+        Only a limited amount of this user's work with the same `key` runs at once. Raises BusyError if the work waits
+        too long for its turn.
         """
         executor = self._executors.registry if uses_registry else self._executors.cluster
         return await executor.run(key, work, self.owner)
 
     @contextmanager
     def client(self, *, is_for_writing: bool = False) -> Iterator[Client]:
-        """Lends a client with the caller's login.
+        """Lends a Kafka client that is logged in as the user of this request.
 
-        The pool sets no limit here, so call it only from work in an executor.
+        The pool does not limit how many clients it lends here. So call this only from work in an executor, which limits
+        the concurrency.
         """
         with self.user.clients.lend_without_limit(is_for_writing=is_for_writing) as client:
             try:
@@ -134,7 +136,7 @@ class Body(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class Call(NamedTuple):
-    """A request for a handler that blocks."""
+    """A REST request as a blocking handler receives it, with its body, its user and a Kafka client."""
 
     request: Request
     caller: Caller

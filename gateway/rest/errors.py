@@ -25,7 +25,7 @@ TOPIC_NOT_FOUND: Final = 40401
 PARTITION_NOT_FOUND: Final = 40402
 CONSUMER_NOT_FOUND: Final = 40403
 UNKNOWN_TOPIC_OR_PARTITION: Final = 40403
-"""The code for a missing topic or partition. Only produce requests of API v2 use other codes."""
+"""The REST error code for a missing topic or partition. Produce requests of API v2 use other codes instead."""
 FORMAT_MISMATCH: Final = 40601
 DESERIALIZATION_FAILED: Final = 40801
 CONSUMER_EXISTS: Final = 40902
@@ -45,7 +45,7 @@ KAFKA_RETRIABLE_ERROR: Final = 50003
 
 
 class UnreadableRecordError(ClientError):
-    """A stored value is not in the format of its consumer."""
+    """A record's value cannot be converted to the format that its REST consumer was created with."""
 
 
 _OF_KINDS: Final = {

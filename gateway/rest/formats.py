@@ -35,15 +35,15 @@ def content_type_of(format: str) -> str:
 
 
 def formats_in(header: str) -> list[str]:
-    """Returns the embedded formats that a header `Accept` or `Content-Type` names."""
+    """Returns the embedded formats, such as `json` or `avro`, that an `Accept` or `Content-Type` header names."""
     return [each.lower() for each in _EMBEDDED.findall(header)]
 
 
 @lru_cache(64)
 def format_of(content_type: str) -> str | None:
-    """Returns the embedded format that a Content-Type names, or None.
+    """Returns the embedded format, such as `json` or `avro`, that a Content-Type names, or None.
 
-    As with Confluent, a generic type means binary.
+    A media type that does not name a format means `binary`, as in Confluent's proxy.
     """
     if _WITHOUT_FORMAT.fullmatch(media_type(content_type)):
         return BINARY
@@ -89,7 +89,7 @@ def normalize(data: msgspec.Raw) -> bytes:
 
 
 def _normalize_fraction(text: str) -> msgspec.Raw:
-    """Formats a JSON fraction as Java prints a double, but without dropping any digit."""
+    """Formats a JSON number with a fraction or exponent as Java prints a double, but keeps all its digits."""
     number = Decimal(text)
     digits = "".join(map(str, number.as_tuple().digits)).rstrip("0") or "0"
     sign, exponent = "-" * number.is_signed(), number.adjusted() if number else 0

@@ -68,7 +68,10 @@ class Instance:
     ) -> None:
         self.reading = reading
         self.turn = asyncio.Lock()
-        """The lock that a request for records holds until it has delivered them."""
+        """The lock that lets only one request at a time fetch records.
+
+        A request holds it until it has delivered them.
+        """
         self.consumer = consumer
         self.is_ending = False
         self._idle_s = idle_s
@@ -78,7 +81,7 @@ class Instance:
         self._jobs: deque[tuple[Callable[[Consumer], Any], Future[Any]]] = deque()
         self._watch: tuple[object, Future[None]] | None = None
         self._is_running = False
-        """Whether `run` is queued or in progress. It stays set once the instance has ended."""
+        """Whether `run` is queued or in progress. It stays True after the consumer instance has ended."""
         self.due_s = self._used_s + idle_s
         """When the instance next needs to run without a request, for example to send a heartbeat."""
         self._lock = threading.Lock()
@@ -86,7 +89,10 @@ class Instance:
         self.ended.set_running_or_notify_cancel()
 
     def claim(self) -> bool:
-        """Marks the instance as running. Returns True if it was not, in which case the caller must schedule `run`."""
+        """Marks the consumer instance as running, and returns True if it was not running before.
+
+        If the result is True, the caller must schedule `run`.
+        """
         with self._lock:
             was_running, self._is_running, self.due_s = self._is_running, True, math.inf
         return not was_running
@@ -94,7 +100,7 @@ class Instance:
     def touch(self, settings: Settings) -> None:
         """Resets the idle timeout, and makes new connections use the credentials of the current request.
 
-        The token with which the instance was created may expire.
+        The credentials are updated because the token with which the instance was created may expire.
         """
         self._used_s = time.monotonic()
         self.consumer.adopt(settings)
@@ -102,7 +108,7 @@ class Instance:
     def submit(self, job: Callable[[Consumer], T]) -> Future[T]:
         """Queues a job for the consumer, and returns its future.
 
-        Raises ApiError if it is ending or the queue is full.
+        Raises ApiError if the consumer is shutting down, or its queue is full.
         """
         future: Future[T] = Future()
         with self._lock:
@@ -126,7 +132,7 @@ class Instance:
     def watch(self) -> Future[None]:
         """Returns a future that completes when the consumer's state changes or the instance ends.
 
-        Call it from a job.
+        Call this only from a job, that is, from a function passed to `submit` or `do`.
         """
         changed: Future[None] = Future()
         self._watch = (self.consumer.state, changed)

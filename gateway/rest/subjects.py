@@ -1,4 +1,4 @@
-"""Finds the schema that a producer names: by its id, its version, its text, or as the latest of a subject."""
+"""Finds the schema that a produce request selects: by id, by version, by its text, or as a subject's latest."""
 
 from __future__ import annotations
 

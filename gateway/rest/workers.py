@@ -15,14 +15,20 @@ DELAY_S: Final = 0.1
 
 
 class Workers:
-    """A thread-safe pool that grows on demand. The caller must limit the work, and the work must handle its errors."""
+    """A thread-safe thread pool that grows on demand.
+
+    The caller must limit how much work it submits, and each piece of work must catch its own exceptions.
+    """
 
     def __init__(self, name: str) -> None:
         self._name = name
         self._lock = threading.Lock()
         self._waiting: deque[tuple[float, Callable[[], None]]] = deque()
         self._idle: list[threading.Condition] = []
-        """The conditions on which idle threads wait. The latest is woken first, so that surplus threads time out."""
+        """One condition variable for each idle thread.
+
+        The thread that became idle last is woken first, so that surplus threads time out and end.
+        """
         self._count = 0
 
     def submit(self, work: Callable[[], None]) -> None:

@@ -1,4 +1,4 @@
-"""Forms that create ACLs, in the terms of `barnabas acl`, and delete them."""
+"""Forms that create and delete ACLs. They use the same terms as `barnabas acl`."""
 
 from __future__ import annotations
 

@@ -18,7 +18,11 @@ TYPES: Final = {AVRO: "Avro", JSON: "JSON Schema", PROTOBUF: "Protobuf"}
 
 
 def draft(context: RequestContext) -> Mapping[str, Any]:
-    """Returns the schema form's values: at first the subject's latest schema, and after `check` the verdict."""
+    """Returns the template values of the form that registers a schema.
+
+    The form starts with the subject's latest schema. After the user presses the check button, it also shows whether the
+    entered schema is compatible.
+    """
     registry, fields = context.serde.registry, context.fields
     found: dict[str, Any] = {"draft": fields, "types": TYPES, "verdict": "", "faults": [], "lines": []}
     if "check" in fields:
@@ -76,7 +80,10 @@ def _reference(line: str) -> Reference:
 
 
 def level(context: RequestContext) -> Mapping[str, Any]:
-    """Returns the compatibility level form's values, for a subject or else for the whole registry."""
+    """Returns the template values of the form that sets a compatibility level.
+
+    The level is that of a subject, or of the whole registry if no subject is given.
+    """
     registry = context.serde.registry
     return {
         "own": registry.level(context.fields["subject"] or None),
@@ -99,7 +106,10 @@ def deletion_form(context: RequestContext) -> Mapping[str, Any]:
 
 
 def delete(context: RequestContext) -> str:
-    """Deletes a schema version, or the whole subject if none is given. A permanent deletion does a soft one first."""
+    """Deletes a schema version, or the whole subject if no version is given.
+
+    A permanent deletion is preceded by a soft deletion.
+    """
     registry, fields = context.serde.registry, context.fields
     subject, version = fields["subject"] or _subject(fields), fields["version"]
     has_others = bool(version) and len(registry.versions(subject)) > 1

@@ -15,11 +15,14 @@ from common.quantities import duration_text, size_text
 
 SPAN_MS_MIN: Final = 2000
 GAP_MS: Final = 30_000
-"""The longest gap between two polls that a line still joins. A longer one means that polling was paused."""
+"""The longest interval between two polls that a chart still connects with a line.
+
+A longer interval means that polling was paused.
+"""
 MARK_WIDTH_MIN: Final = 0.6
-"""The minimum width of a shaded span, so that one minute without data stays visible in a day's chart."""
+"""The minimum width of a shaded span in a chart. It keeps a gap of one minute visible in a chart of a whole day."""
 _TOPS: Final = (10, 12, 16, 20, 30, 40, 50, 60, 80, 100)
-"""The leading digits allowed for the top of a y axis: round numbers whose halves are round too."""
+"""The allowed leading digits of a y axis's maximum. Half of each number is round too, for the middle label."""
 _LONG_NUMBER: Final = re.compile(r"\d+(?:,\d{3})+")
 
 
@@ -27,9 +30,9 @@ class Moment(NamedTuple):
     """One time interval of a chart, with the brokers that were down or have no data for it."""
 
     at_ms: int
-    """The start of the point."""
+    """The start time of this interval."""
     is_recorded: bool = True
-    """Whether there is data for this point. False if no broker recorded it, or the console did not poll."""
+    """Whether there is data for this interval. False if no broker recorded it, or the console did not poll."""
     missing_brokers: tuple[int, ...] = ()
     down_brokers: tuple[int, ...] = ()
 
@@ -69,7 +72,7 @@ class Chart(NamedTuple):
     gaps: str = ""
     outages: str = ""
     starts: str = ""
-    """The SVG path that marks broker starts. `area`, `gaps` and `outages` are SVG paths too."""
+    """The SVG path that marks the times at which brokers started. `area`, `gaps` and `outages` are SVG paths too."""
     labels: Sequence[str] = ()
     """The labels of the y axis, from top to bottom."""
     start_ms: int = 0
@@ -145,7 +148,7 @@ def find_peak(lines: Iterable[Series]) -> float:
 
 
 def _find_runs(flags: Iterable[bool]) -> list[tuple[int, int]]:
-    """Returns the first index and the end of each run of true values."""
+    """Returns (start index, exclusive end index) for each run of consecutive true values."""
     runs, end = [], 0
     for flag, alike in groupby(flags):
         first, end = end, end + len(list(alike))
@@ -157,8 +160,8 @@ def _find_runs(flags: Iterable[bool]) -> list[tuple[int, int]]:
 def _trace(spans: Sequence[tuple[float, float]], heights: Sequence[str | None], first: int, end: int) -> str:
     """Returns the SVG path of a line through the points with indexes from `first` up to `end`.
 
-    The line passes through the middle of each point's time span. Where a neighbouring point has no value, it extends to
-    the edge of the span. The path ends with a zero-length stroke, so that a single point is visible.
+    The line passes through the middle of each point's time span. If the neighbouring point has no value, the line
+    continues to the edge of the span. The path ends with a zero-length stroke, so that a single point is visible.
     """
     points = []
     for index in range(first, min(end, len(spans))):
@@ -228,7 +231,10 @@ def name_brokers(brokers: Iterable[int]) -> str:
 
 
 def ceiling(value: float) -> int:
-    """Returns the top of a y axis: the next round number above `value`. It is even, so the middle label is whole."""
+    """Returns the maximum of a y axis: the next round number above `value`.
+
+    The number is even, so that the middle label is an integer.
+    """
     if value < _TOPS[0]:
         return 2 * int(value / 2 + 1)
     power: int = 10 ** (len(str(int(value))) - 2)

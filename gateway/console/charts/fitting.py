@@ -11,8 +11,9 @@ from gateway.console.charts.drawing import Moment, Timeline
 def fit_timeline(series: ClusterSeries, lines: Collection[Series]) -> Timeline | None:
     """Returns the time span that a page's charts should show, or None if nothing was recorded by its end.
 
-    It leaves out the time before the history began. It also leaves out the time before the first value in `lines`, for
-    example before a topic was created, but only if all brokers were recording then. An outage is never left out.
+    The span starts no earlier than the brokers' recording. It also skips the time before the first value in `lines`,
+    such as the time before a topic was created. But that time is skipped only if all brokers were recording during it,
+    so that the chart does not hide an outage.
     """
     facts = series.list_recorded(), series.list_missing_brokers(), series.list_down_brokers()
     moments = [Moment(*each) for each in zip(series.times_ms, *facts, strict=True)]

@@ -42,9 +42,9 @@ class Point(NamedTuple):
     """The brokers that did not respond to the poll."""
 
     def qualify(self, number: float | None, source: str, name: str | None) -> Value | None:
-        """Wraps a number of this poll in a `Value`, marked as partial if data may be missing.
+        """Wraps a number from this poll in a `Value`, which is marked as partial if some data may be missing.
 
-        `name` is None for a total.
+        `source` says what the number describes, such as `groups`. `name` is the topic or group, or None for a total.
         """
         if source == "groups" and name is not None:
             return None if number is None else Value(number, name in self.partial_lags)

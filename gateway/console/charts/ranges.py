@@ -38,10 +38,10 @@ _WINDOW: Final = re.compile(r"([0-9]{1,14})-([0-9]{1,14})")
 
 
 def choose_range(text: str, extent: HistoryExtent | None, *, has_live: bool) -> tuple[str, TimeRange | None]:
-    """Parses the URL's `range` parameter. Returns the range's name and its `TimeRange`, which is None for live charts.
+    """Parses the URL's `range` parameter, and returns the name of the range and its `TimeRange`.
 
-    The default is a day, or less for a new cluster. If the per-minute points cover the whole history, they are used
-    even for a week.
+    The `TimeRange` is None for live charts. The default range is a day, or less for a new cluster. If a week is
+    requested but the whole history fits into a day, the day's finer points, one per minute, are used.
     """
     if extent is None or (has_live and text == LIVE):
         return LIVE, None

@@ -32,7 +32,7 @@ PATIENCE_S: Final = 1.0
 FRESH_S: Final = 60.0
 RETRY_S: Final = 5.0
 SAMPLING_S: Final = 1.0
-"""How long after a sample is due all brokers are expected to have finished it."""
+"""How long the brokers may need to take a sample, counted from the time when it is due."""
 
 
 class Summary(NamedTuple):

@@ -1,8 +1,8 @@
 """The search by JSON fields: `customer.city=Berlin && (total>10 || items[0].qty>=2)`. Pure.
 
-An expression that could mean two things is refused, because a wrong guess would find nothing without saying so. Numbers
-are compared exactly. A string that holds a number counts as one, since Avro decimals and Protobuf's 64-bit integers are
-strings in JSON.
+An ambiguous expression is rejected, because a wrong guess at its meaning would silently find nothing. Numbers are
+compared exactly. A string that holds a number is compared as a number, because Avro decimals and Protobuf's 64-bit
+integers are strings in JSON.
 """
 
 from __future__ import annotations
@@ -23,7 +23,10 @@ from gateway.console.records.json_paths import NOT_JSON, NUMBER, PATH, STRING, P
 from gateway.console.records.matchers import Matcher
 
 DEPTH_MAX: Final = 8
-"""The deepest nesting of parentheses, and also the most path steps for which a typed decoder is built."""
+"""The deepest nesting of parentheses in a search.
+
+It also limits how many steps of a JSON path get a fast, specialized decoder.
+"""
 _ORDERS: Final[dict[str, Callable[[Any, Any], bool]]] = {
     "<": operator.lt,
     "<=": operator.le,
@@ -192,9 +195,10 @@ def _canonical(text: str) -> bytes | None:
 
 
 def _field_decoder(path: Path) -> tuple[Callable[[bytes], Any], Callable[[Any], Any], Path]:
-    """Builds a fast JSON decoder that reads only the leading names of a path, skipping all other fields.
+    """Builds a JSON decoder that is fast because it skips all fields that are not on `path`.
 
-    Returns the decoder, a function that extracts the value from its result, and the rest of the path.
+    The decoder follows only the field names at the beginning of the path. Returns (decoder, function that extracts the
+    value from the decoder's result, remaining steps of the path).
     """
     steps = [name or "" for name in path[:DEPTH_MAX]]
     names = list(takewhile(lambda name: _is_plain(name) and not name.isdecimal(), steps))

@@ -39,7 +39,10 @@ class Cursor(NamedTuple):
     spans: Mapping[int, Span]
     step: int = STEP
     topic_id: str = ""
-    """The topic's id in hexadecimal, to detect a recreated topic. Empty with brokers before Kafka 2.8."""
+    """The topic's id in hexadecimal, used to detect that the topic was recreated.
+
+    Empty with brokers before Kafka 2.8.
+    """
 
     @property
     def left(self) -> int:

@@ -1,4 +1,4 @@
-"""Decodes keys and values that name a schema into JSON. The registry is called only for those."""
+"""Decodes keys and values that carry a schema id into JSON. Other data causes no call to the Schema Registry."""
 
 from __future__ import annotations
 
@@ -24,7 +24,10 @@ class Json(DecodedJson):
 
 
 def for_copy(data: bytes | None) -> bytes | None:
-    """Returns a key or a value as `produce` needs it: decoded Protobuf also names its message."""
+    """Returns a key or value in the form that the produce form needs to copy it.
+
+    Decoded Protobuf then includes the name of its message type.
+    """
     return data.decoded.json_with_message if isinstance(data, Json) else data
 
 
@@ -41,7 +44,10 @@ class RecordDecoder:
         return record
 
     def why_not(self, data: bytes | None, headers: Headers = (), part: str = "value") -> str:
-        """Returns why a key or value that names a schema could not be decoded; empty if there is no such problem."""
+        """Returns why a key or value with a schema id could not be decoded.
+
+        Empty if it was decoded or has no schema id.
+        """
         if data is None or isinstance(data, Json) or not names_schema(data, headers, part):
             return ""
         try:

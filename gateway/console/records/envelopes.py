@@ -14,7 +14,7 @@ from gateway.console.records.json_paths import NOT_JSON
 
 _OPERATIONS: Final = {"c": "insert", "u": "update", "d": "delete", "r": "snapshot", "t": "truncate", "m": "message"}
 _ROWS: Final = {"d": "before", "t": "source", "m": "message"}
-"""The field to show for each Debezium operation. For all other operations it is `after`."""
+"""Maps a Debezium operation code to the field of the event to show. Operations not listed here show `after`."""
 _OBJECT: Final = msgspec.json.Decoder(dict[str, msgspec.Raw])
 
 
@@ -28,7 +28,7 @@ class Content(NamedTuple):
 def unwrap(data: bytes) -> Content:
     """Extracts the content from a Connect, Debezium or CloudEvents envelope. Other data is returned as it is.
 
-    A CloudEvent may contain either of the other two.
+    Envelopes may be nested: a CloudEvent may contain a Connect or Debezium envelope.
     """
     content, fields = _unwrap_connect(Content(data))
     operation = ""
@@ -54,7 +54,10 @@ def _unwrap_connect(content: Content) -> tuple[Content, Mapping[str, msgspec.Raw
 
 
 def read_event_type(headers: Iterable[tuple[str, bytes | None]]) -> str:
-    """Returns the type of a CloudEvent in binary mode, whose value is only the data."""
+    """Returns the event type from the headers of a CloudEvent in binary mode.
+
+    In that mode, the record's value has no envelope.
+    """
     found = dict(headers)
     return (found.get("ce_type") or b"").decode(errors="replace") if "ce_specversion" in found else ""
 
@@ -80,7 +83,10 @@ def _is_debezium(fields: Mapping[str, msgspec.Raw]) -> bool:
 
 
 def _select(envelope: Content, fields: Mapping[str, msgspec.Raw], names: Iterable[str], label: str) -> Content:
-    """Returns the first non-null field among `names` as the content. JSON in a string, as from MongoDB, is unquoted."""
+    """Returns the first of the fields `names` that is not null, as the envelope's content.
+
+    If that field is a string that contains JSON, as in events from MongoDB, the JSON is extracted.
+    """
     for name in names:
         if (data := bytes(fields.get(name, b"null"))) != b"null":
             text = _read_string(fields, name)

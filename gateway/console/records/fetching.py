@@ -19,7 +19,7 @@ from protocol.records.fetched import Fetched
 FETCH_CONFIG: Final = FetchConfig(max_wait_ms=0, max_bytes=8 << 20, partition_bytes=1 << 20)
 """The console's fetch settings. It reads only records that already exist, so brokers need not wait."""
 TIMEOUT_S: Final = 8.0
-"""How long a fetcher may receive nothing before it fails with the cause."""
+"""How long a fetch may go without receiving anything before it fails with an error."""
 
 
 def range_reader(client: Client) -> RangeReader:

@@ -49,9 +49,10 @@ class TopicSchema(NamedTuple):
 
 
 def find_schemas(client: Client, serde: Serde, topic: str) -> list[TopicSchema]:
-    """Returns a topic's key and value schemas: the latest of TOPIC-key and TOPIC-value, or else a recent record's.
+    """Returns the schemas of a topic's keys and values. Raises ClientError.
 
-    Raises ClientError.
+    These are the latest versions of the subjects TOPIC-key and TOPIC-value. If such a subject does not exist, the
+    schema of a recent record is used.
     """
     found, seen = [], _decode_late_records(client, serde, topic)
     for part in ("key", "value"):

@@ -1,4 +1,4 @@
-"""Decodes keys, values and headers in the formats that the user chose, and the other parts by their schemas."""
+"""Decodes keys, values and headers for display. It uses the format that the user chose, or else the data's schema."""
 
 from __future__ import annotations
 
@@ -19,7 +19,8 @@ _INNER_KEYS: Final = ("int32", "int64", "uuid")
 class Formats(NamedTuple):
     """The formats chosen for keys, values and headers, by their names in `admin.formats`.
 
-    An empty name means the schema if there is one, and otherwise the stored bytes.
+    An empty name means that no format was chosen. The data is then decoded by its schema if it has one, and otherwise
+    shown as stored.
     """
 
     key: str = ""
@@ -28,7 +29,10 @@ class Formats(NamedTuple):
 
 
 class Formatted(bytes):
-    """The text of a key, a value or a header in a format. It takes the place of the stored bytes in a record."""
+    """A key, value or header after decoding in the format that the user chose.
+
+    It replaces the stored bytes in the record.
+    """
 
     format: str
     stored: bytes
@@ -44,7 +48,7 @@ class RecordFormatter:
         self._decoder = decoder
         self.formats = chosen
         self.undecoded: Record | None = None
-        """The last record whose value names a schema and could not be decoded."""
+        """The last record whose value has a schema id but could not be decoded."""
 
     def format(self, record: Record) -> Record:
         """Decodes the record in place and returns it."""

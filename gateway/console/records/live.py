@@ -1,7 +1,7 @@
 """Advances the cursor of the live view to the current ends of a topic's partitions.
 
-If more than 500 records arrive at once, the live view shows the newest and says how many it skipped. During a search,
-it skips nothing.
+If more than 500 records arrive at once, the live view shows the newest ones and says how many it skipped. While the
+user is searching, no records are skipped.
 """
 
 from __future__ import annotations
@@ -15,7 +15,10 @@ from gateway.console.records.cursor import Span
 from protocol.ids import TopicPartition
 
 NOT_STARTED: Final = Span(10**18 - 1, 10**18 - 1)
-"""The span of a partition that has had no leader since the live view began. Reading will start at its end."""
+"""The placeholder position of a partition that has had no leader since the live view began.
+
+Once the partition has a leader, reading starts at the end of its log.
+"""
 
 
 def follow_ends(

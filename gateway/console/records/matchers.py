@@ -1,6 +1,7 @@
 """Searches bytes for a text or a regular expression. `conditions.py` has the search by JSON fields. Pure.
 
-Each matcher can also rule out a whole batch by its encoded records, which is many times faster than decoding them.
+Each matcher can also check a batch's undecoded bytes to rule out the whole batch. That is many times faster than
+decoding its records.
 """
 
 from __future__ import annotations
@@ -15,12 +16,15 @@ from client.errors import ClientError
 from common.packages import install_command
 
 PROGRAM_MAX: Final = 5000
-"""The largest RE2 program, which bounds the steps per byte."""
+"""The size limit of a compiled RE2 regular expression. This bounds the work per byte of searched data."""
 _PIECE: Final = re.compile(
     r"(?P<place>[$^]|\\[bBAz])|\\Q.*?(?:\\E|\Z)|\\[pP]\{[^}]*\}|\\.|\[\^?+\]?+(?:\[:\^?[a-z]+:\]|\\.|[^\]])*+\]",
     re.DOTALL,
 )
-"""Matches the anchors in a regex, and also escapes and character classes, in which `^` and `$` are no anchors."""
+"""Finds the anchors in a regex, such as `^` and `$`.
+
+It also matches escapes and character classes, so that a `^` or `$` inside them is not mistaken for an anchor.
+"""
 
 
 class Matcher(Protocol):
@@ -62,7 +66,11 @@ class UnescapingMatcher:
     """Applies a matcher to the stored bytes, and then to the bytes with JSON's escapes resolved."""
 
     def __init__(self, matcher: Matcher, escapes: re.Pattern[bytes]) -> None:
-        """Wraps `matcher`. `escapes` finds the JSON escapes that could hide a match; other data is not unescaped."""
+        """Wraps `matcher`.
+
+        The regex `escapes` finds the JSON escapes that could hide a match. Data without any of these escapes is
+        searched only as stored.
+        """
         self._matcher = matcher
         self._find_escape = escapes.search
 
@@ -88,7 +96,10 @@ def text_matcher(text: str) -> Matcher:
 
 
 def _literal_matcher(text: str) -> Matcher:
-    """Returns a case-insensitive matcher for a text. Non-ASCII letters need RE2, as `bytes.lower` ignores them."""
+    """Returns a case-insensitive matcher for a text.
+
+    A text with non-ASCII letters is matched with RE2, because `bytes.lower` converts only ASCII.
+    """
     others = "".join(each for each in text if not each.isascii())
     if others.lower() == others.upper() or _re2() is None:
         return Text(text)

@@ -28,7 +28,10 @@ class Merger:
         """The number of offsets that retention or a truncation removed before they were read."""
 
     def next_parts(self, step: int) -> dict[int, Part]:
-        """Returns the next range of each partition that has unscanned offsets and no waiting rows."""
+        """Returns the offset range to scan next, by partition.
+
+        A partition is left out if it is fully scanned, or still has rows waiting to be merged.
+        """
         return {
             number: Part(max(at - step, limit), at) if self._is_backwards else Part(at, min(at + step, limit))
             for number, (at, limit) in self._unscanned.items()
@@ -45,7 +48,10 @@ class Merger:
             self._reached[number] = result.timestamp
 
     def take(self, count: int) -> list[Row]:
-        """Removes and returns at most `count` rows whose place in the list is certain."""
+        """Removes and returns the next rows in timestamp order, at most `count`.
+
+        It stops early if a partition must be scanned further to know which row comes next.
+        """
         heads = [head for number in self._waiting if (head := self._head(number))]
         heapq.heapify(heads)
         rows: list[Row] = []
@@ -59,7 +65,10 @@ class Merger:
         return rows
 
     def spans(self) -> dict[int, Span]:
-        """Returns the unread ranges. They include the waiting rows, which the next page scans again."""
+        """Returns the offset range of each partition that the next page must read.
+
+        Rows that were scanned but not taken are inside these ranges, so they are scanned again.
+        """
         spans = {}
         for number, (scanned, limit) in self._unscanned.items():
             at = rows[0].offset + self._is_backwards if (rows := self._waiting[number]) else scanned
@@ -69,7 +78,7 @@ class Merger:
     def _head(self, number: int) -> tuple[float, bool, int, int] | None:
         """Returns the sort key of a partition's next row, or None if the partition is finished.
 
-        If that row has not been found yet, the key is the earliest that it could have.
+        If the next row has not been scanned yet, the result is the smallest key that the row could have.
         """
         sign = -1 if self._is_backwards else 1
         if rows := self._waiting[number]:

@@ -28,7 +28,10 @@ from protocol.records.batch import RecordBatch
 from protocol.records.record import Record
 
 TURN_S: Final = 0.7
-"""How long one request keeps reading to fill a page. It then reports its progress, and is requested again."""
+"""How long one request keeps reading records to fill a page.
+
+After that, it returns its progress, and the browser sends another request to continue.
+"""
 STEP_MAX: Final = 200_000
 FIRST_OFFSETS: Final = 4000
 """The number of offsets that the first step reads, divided among the partitions."""
@@ -55,7 +58,10 @@ class Page(NamedTuple):
 
 
 def describe(client: Client, topic: str, only: int | None = None) -> TopicState:
-    """Returns a topic's current partitions, or the `only` one. Raises ClientError."""
+    """Returns which partitions of a topic have a leader and which have none.
+
+    If `only` is given, just that partition is included. Raises ClientError.
+    """
     wanted = [MetadataRequest.MetadataRequestTopic(name=topic)]
     (found,) = client.ask(MetadataRequest(topics=wanted, allow_auto_topic_creation=False), MetadataResponse).topics
     check(found.error_code, operation="read", topic=topic)

@@ -29,7 +29,7 @@ class ScanResult(NamedTuple):
     next_offset: int
     """The offset at which the next scan continues. When reading backwards, this is the lowest offset scanned."""
     timestamp: int | None = None
-    """The time that the scan has reached, if it saw any batch. Unread records lie beyond it."""
+    """The record timestamp that the scan has reached, or None if it saw no batch."""
     log_start: int = 0
     """The log start offset, if retention has deleted a part of the range."""
     truncated: int = 0

@@ -1,6 +1,7 @@
-"""Finds the records of a batch that a search wants. Records are searched as they are shown, after decoding.
+"""Finds the records of a batch that match a search. Records are searched as they are shown, after decoding.
 
-Nearly all batches have no match. They are ruled out as cheaply as possible: by their bytes, then by their columns.
+Nearly all batches have no match, so they are ruled out as cheaply as possible. The first check searches the batch's
+undecoded bytes. The second searches all its keys or values together.
 """
 
 from __future__ import annotations
@@ -78,7 +79,7 @@ class Search(NamedTuple):
 
 
 def _may_have_schemas(payload: bytes, records: Sequence[RawRecord]) -> bool:
-    """Whether any record may name a schema, by a header or by the magic byte.
+    """Whether any record may carry a schema id, either in a header or after the magic byte of Confluent's format.
 
     The magic byte is zero, so data that begins with it sorts first. It is therefore enough to check the smallest key
     and value.

@@ -22,7 +22,7 @@ WHOLE_MAX: Final = 1 << 20
 
 
 class Row(NamedTuple):
-    """A record in a list."""
+    """A record as one row in the console's list of records."""
 
     partition: int
     offset: int
@@ -48,14 +48,15 @@ class Preview(NamedTuple):
     schema_id: int | str | None = None
     schema_type: str = ""
     format: str = ""
-    """The format that the user chose."""
+    """The name of the format that the user chose for decoding, if any."""
     problem: str = ""
     """Why the data could not be decoded in the chosen format."""
     integer: int | None = None
     """The number, if binary data looks like one from Kafka's IntegerSerializer or LongSerializer."""
     label: str = ""
+    """If the value is an envelope, its Debezium operation or CloudEvent type."""
     path: str = ""
-    """For an envelope, the path of the field that `text` is taken from. `label` has its operation or type."""
+    """If the value is an envelope, such as a Debezium event, the path of the JSON field that `text` is taken from."""
 
 
 def row_of(partition: int, record: Record, columns: Sequence[Path] = (), *, is_transactional: bool = False) -> Row:
@@ -80,9 +81,10 @@ def row_of(partition: int, record: Record, columns: Sequence[Path] = (), *, is_t
 
 
 def _show_content(data: bytes | None) -> Preview:
-    """Returns the preview of a value. For an envelope, such as Debezium's, it shows the payload.
+    """Returns the preview of a record's value. For an envelope, such as a Debezium event, it shows only the payload.
 
-    Otherwise all rows would begin with the same text. If the user has chosen a format, the whole value is previewed.
+    Previews of whole envelopes would all begin with the same text. But if the user has chosen a format, the whole value
+    is previewed.
     """
     whole = shown(data, CUT)
     if not data or whole.kind != "text" or whole.format:
@@ -125,7 +127,10 @@ def shown(
 
 
 def _integer(data: bytes) -> int | None:
-    """Reads 4 or 8 bytes as an integer if they look like one. In hex, a narrow column would hide the last bytes."""
+    """Returns 4 or 8 bytes as a big-endian integer if they look like one, and otherwise None.
+
+    Shown in hex, such a number would lose its last digits in a narrow column.
+    """
     return int.from_bytes(data, signed=True) if len(data) in (4, 8) and data[0] in (0, 0xFF) else None
 
 

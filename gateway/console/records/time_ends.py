@@ -1,8 +1,8 @@
 """Finds the offsets at which reading can stop, for a list of records that is limited by an end time.
 
-ListOffsets gives the first offset at or after that time, but earlier timestamps may still follow it. Producers choose
-their timestamps, and a transaction marker has the time of its commit. So the end offset is moved forward in growing
-steps, until a sample of the records there has only later timestamps.
+ListOffsets gives the first offset at or after that time, but records with earlier timestamps may still follow. That is
+because producers choose their timestamps, and a transaction marker has the time of its commit. So the end offset is
+moved forward in growing steps, until a sample of the records there has only later timestamps.
 """
 
 from __future__ import annotations
@@ -16,14 +16,20 @@ from gateway.console.records.fetching import range_reader
 from protocol.ids import TopicPartition
 
 LOOKAHEAD_OFFSETS: Final = 5000
-"""How many offsets the first step looks past the end time, divided among the partitions."""
+"""How many offsets past the end time the first step checks for earlier timestamps, over all partitions together."""
 LOOKAHEAD_FETCHES: Final = 4
-"""The most fetches that the first step covers in one partition, which limits it for large records."""
+"""Limits how far the first step looks ahead in one partition, as a number of fetches.
+
+This limit matters if records are large.
+"""
 SAMPLE_OFFSETS: Final = 100
 
 
 def find_ends(client: Client, partitions: Collection[TopicPartition], until_ms: int) -> Offsets:
-    """Returns for each partition an offset after which records seem to be later than `until_ms`. Raises ClientError."""
+    """Returns the offset at which to stop reading each partition.
+
+    Judging by samples, all records after that offset are later than `until_ms`. Raises ClientError.
+    """
     ends, log_ends = offsets_since(client, partitions, until_ms)[0], offsets_at(client, partitions, LATEST)
     most = max(LOOKAHEAD_OFFSETS // max(len(partitions), 1), SAMPLE_OFFSETS)
     with range_reader(client) as reader:

@@ -1,4 +1,4 @@
-"""Finds out which records of a page a consumer with read_committed does not get.
+"""Finds the records of a page that a read_committed consumer would not receive.
 
 Brokers name aborted transactions only in a read_committed fetch, so the transactional records are fetched again.
 """
@@ -17,11 +17,17 @@ from protocol.records.fetched import Fetched, batches_of, next_offset
 FETCH_BYTES: Final = 256 << 10
 ABORTED: Final = "aborted"
 PENDING: Final = "pending"
-"""The mark of a record at or after the last stable offset, whose transaction's outcome is not yet reported."""
+"""The label for a record at or after the last stable offset.
+
+Brokers do not yet report whether its transaction was committed or aborted.
+"""
 
 
 def marks_of(client: Client, topic: str, positions: Iterable[tuple[int, int]]) -> dict[tuple[int, int], str]:
-    """Returns ABORTED or PENDING by partition and offset. Other records have no entry. Raises ClientError."""
+    """Finds the aborted and pending records among `positions`, which are (partition, offset) pairs.
+
+    The result maps their positions to ABORTED or PENDING. Committed records have no entry. Raises ClientError.
+    """
     wanted: dict[int, deque[int]] = {}
     for number, offset in sorted(positions):
         wanted.setdefault(number, deque()).append(offset)
@@ -36,7 +42,10 @@ def marks_of(client: Client, topic: str, positions: Iterable[tuple[int, int]]) -
 
 
 def _take_marks(fetched: Fetched, offsets: deque[int]) -> dict[int, str]:
-    """Removes from `offsets` those that a fetch covers, and returns ABORTED or PENDING for the affected ones."""
+    """Returns ABORTED or PENDING, by offset, for the records in `offsets` that a read_committed fetch withholds.
+
+    It also removes all offsets that the fetch covers from `offsets`.
+    """
     if fetched.error_code:
         offsets.popleft()  # Retention has just deleted it.
         return {}

@@ -14,7 +14,10 @@ from gateway.console.charts.table import Metric
 from gateway.console.request_context import RequestContext
 
 VERSION_HEADER: Final = "x-charts-version"
-"""The request header in which a refreshing page sends the version of its charts, so unchanged ones are not resent."""
+"""The request header in which a refreshing page sends the version of the charts that it shows.
+
+If the charts have not changed, the server does not send them again.
+"""
 
 
 class ChartPanel(NamedTuple):
@@ -44,7 +47,8 @@ def chart_panel(
 ) -> ChartPanel:
     """Returns a page's charts for the time range in its URL.
 
-    `live` has a reader for each metric that the console's own polls provide. `name` selects one topic or group.
+    `live` maps metrics to functions that read their value from one of the console's own polls. `name` selects one topic
+    or group.
     """
     cluster, reader, live = context.cluster, context.user_context.series, live or {}
     summary = reader.read_summary(cluster)

@@ -26,8 +26,11 @@ class ListPage(NamedTuple, Generic[T]):
 
 
 def paginate(things: Iterable[T], columns: Columns[T], default: str, query: Mapping[str, str]) -> ListPage[T]:
-    """Returns the page that `query` selects. `columns` are the sortable columns; the first is the name, which `q`
-    searches."""
+    """Filters and sorts `things` as the URL's `query` says, and returns the requested page of the list.
+
+    `columns` are the columns that can be sorted by. The first must be the name, which the query parameter `q` searches.
+    `default` is the default sort order.
+    """
     name = next(iter(columns.values()))
     wanted = query.get("q", "").strip().lower()
     sort = query.get("sort", default)

@@ -33,9 +33,9 @@ def take_context(request: Request) -> None:
 
 
 def takes_new_fields(request: Request) -> bool:
-    """Whether the client accepts newer response fields, on which old clients fail.
+    """Whether the client accepts the newer response fields. Old clients fail if a response has them.
 
-    Confluent's newer clients say so in a header, and franz-go expects them.
+    Confluent's newer clients announce their support in a header. franz-go also expects the new fields.
     """
     return request.header(TAKES_NEW_FIELDS).lower() == "true" or request.header("user-agent").startswith("franz-go")
 
@@ -111,8 +111,9 @@ class Call:
         return text if self.request.flag("asStored") else with_zero_first(text)
 
     def content_of(self, version: Version) -> dict[str, Any]:
-        """Returns the response fields that describe a schema's content, which are the same for all versions with its
-        id.
+        """Returns the response fields that describe a schema's content.
+
+        They are the same for all versions that share a schema id.
         """
         fields: dict[str, Any] = {}
         if self.takes_new_fields:

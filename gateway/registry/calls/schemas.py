@@ -110,7 +110,7 @@ def associations(call: Call) -> list[dict[str, Any]]:
     """Lists the associations between subjects and resources such as topics.
 
     Serializers call this first, and use the subject `{topic}-value` if the topic has no association. This registry
-    never creates associations, because version 7 of Confluent's registry stops reading the topic when it meets an
+    never creates associations, because version 7 of Confluent's registry stops reading `_schemas` when it meets an
     association record.
     """
     request = call.request

@@ -71,10 +71,10 @@ def register(call: Call) -> Outcome[dict[str, Any]]:
 
 
 def _receipt(call: Call, schema_request: drafts.RegisterSchemaRequest, stored: Version) -> dict[str, Any]:
-    """Builds the response to a registration: the id, or the full version if the client accepts or needs that.
+    """Builds the response to a schema registration. It has either only the schema id, or the full version.
 
-    It needs the full version if the stored metadata or rules differ from those it sent, because the client has to run
-    the rules.
+    The full version is sent if the client accepts the newer response fields. It is also sent if the stored metadata or
+    rules differ from those in the request, because the client has to run the stored rules.
     """
     if call.takes_new_fields or (stored.metadata, stored.rule_set) != (
         schema_request.metadata,

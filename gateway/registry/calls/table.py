@@ -14,7 +14,8 @@ class ExecutionMode(Enum):
     LASTING = auto()
     """A call whose successful response never changes, such as a lookup by id.
 
-    A follower answers from its current state, and catches up with the topic only if the schema is not found.
+    A follower registry answers from its current state, and reads to the end of `_schemas` only if the schema is not
+    found.
     """
     QUICK = auto()
     """A fast lookup, which runs on the event loop."""
@@ -30,9 +31,9 @@ class Route(NamedTuple):
     mode: ExecutionMode
     answer: Callable[[Call], Any]
     shortcut: Callable[[Call], Any] | None = None
-    """A function that checks whether a change is needed at all. Followers run it too, before forwarding the request.
+    """A function that returns the response if the request would change nothing, and otherwise None.
 
-    It returns the response if nothing has to change, and otherwise None.
+    Followers run it too, before they forward the request to the leader.
     """
 
 

@@ -42,7 +42,10 @@ class Authorizer:
         self._topic = topic
         self._executor = KeyedExecutor("registry-authorizer", THREADS_MAX, THREADS_PER_USER)
         self._known: WeakKeyDictionary[ClientPool, tuple[float, int]] = WeakKeyDictionary()
-        """Each login's expiry time and authorized operations."""
+        """The cached permissions on the schemas topic.
+
+        Maps each login's client pool to (expiry time, bit mask of authorized operations).
+        """
 
     async def check(self, user: AuthenticatedUser, changes: bool) -> None:
         """Checks that a user may read schemas or, with `changes`, change them.

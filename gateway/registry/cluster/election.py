@@ -83,7 +83,7 @@ class Election:
         self._thread.start()
 
     def stop(self) -> None:
-        """Leaves the group, so that the others need not wait for the end of the session."""
+        """Leaves the election group, so that the other registries need not wait for this one's session to time out."""
         self._stopped.set()
         self._thread.join(LEAVING_S)
         with suppress(ClientError), self._connect(LEAVING_S) as client:
@@ -132,7 +132,10 @@ class Election:
             self._on_leading()
 
     def _after(self, error: ClientError) -> float | None:
-        """Handles a failure. Returns the backoff before the next attempt, if it is not the default."""
+        """Handles a failed request of the election.
+
+        Returns the seconds to wait before the next attempt, or None for the default backoff.
+        """
         code = error.code if isinstance(error, RefusedError) else None
         if code in (*_JOIN_AGAIN, ErrorCode.FENCED_INSTANCE_ID):
             self._is_joined = False

@@ -1,7 +1,7 @@
-"""The group protocol `sr`, which Confluent's registry and Karapace speak too. Pure.
+"""The Kafka group protocol `sr`, with which schema registries elect a leader. Pure.
 
-Each member joins with its address. All members get one assignment, which names the eligible member with the smallest
-URL.
+Confluent's registry and Karapace use it too. Each member joins with its address. All members get the same assignment,
+which names the eligible member with the smallest URL.
 """
 
 from __future__ import annotations

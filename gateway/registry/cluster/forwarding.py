@@ -1,6 +1,7 @@
-"""Forwards a change to the elected leader with the user's credentials, which never go to any other address.
+"""Forwards a request that changes the registry to the elected leader, with the user's credentials.
 
-With HTTPS a follower trusts `ssl.truststore.*`, and sends no credentials to a leader without TLS.
+The credentials never go to any other address. A follower that serves HTTPS verifies the leader with `ssl.truststore.*`,
+and sends no credentials to a leader without TLS.
 """
 
 from __future__ import annotations
@@ -33,9 +34,10 @@ class ForwardedRequest(NamedTuple):
 
 class Forwarder:
     def __init__(self, own: Identity, properties: Mapping[str, str]) -> None:
-        """Prepares forwarding.
+        """Prepares to forward requests to the leader.
 
-        With https it trusts `ssl.truststore.*` and presents `ssl.keystore.*`, like the listener.
+        If this registry serves HTTPS, it verifies the leader with `ssl.truststore.*`. It presents the certificate from
+        `ssl.keystore.*`, which its listener uses too.
         """
         self._own = own
         stores = {f"{PREFIX}{key}": value for key, value in properties.items() if key.startswith("ssl.")}

@@ -1,7 +1,7 @@
-"""Makes a follower read to the end of the topic before it responds, so that clients read their own writes anywhere.
+"""Makes a follower registry read to the end of `_schemas` before it responds.
 
-If the end offset is not available in time, the follower responds from its current state, so schemas stay readable while
-the cluster is down.
+So a client sees its own changes, whichever registry it asks. If the end offset is not available in time, the follower
+responds from its current state, so that schemas stay readable while the cluster is down.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from gateway.registry.cluster.topic import SchemasTopic
 
 WAIT_S: Final = 2.0
 REST_S: Final = 2.0
-"""How long after a failed catch-up requests are answered without waiting for another."""
+"""After a follower has failed to catch up with the topic, how long it answers requests without trying again."""
 
 
 class Freshness:

@@ -1,8 +1,8 @@
-"""Keeps the state in sync with the topic. One thread reads the topic, and nothing else changes the state.
+"""Keeps the registry's state in sync with `_schemas`. Only the thread that reads the topic changes the state.
 
 Two locks guard the state, and the reader thread takes both to change it. The event loop takes only `read_lock`, for
-quick lookups. Threads that parse schemas take only `_turn`, so the event loop never waits for them. They release
-`_turn` during each parse, except for the writer thread.
+quick lookups. Threads that parse schemas take only the other lock, `_turn`, so the event loop never waits for them. The
+writer thread keeps `_turn` while it parses a schema, and all other threads release it for each parse.
 """
 
 from __future__ import annotations
@@ -41,12 +41,16 @@ class ReadPosition(NamedTuple):
 
 class Store:
     def __init__(self, topic: SchemasTopic, new_state: Callable[[], State], on_rejection: Callable[[], object]) -> None:
-        """Creates an empty store. The reader calls `on_rejection` when it rejects a record, which needs a repair."""
+        """Creates an empty store.
+
+        The reader thread calls `on_rejection` when it rejects a record of the topic, so that the record can be
+        overwritten.
+        """
         self.state = new_state()
         self.read_lock = threading.Lock()
         self.position = ReadPosition()
         self.is_loaded = False
-        """Whether the state has all records that the topic had at the start."""
+        """Whether all records that were in the topic at startup have been read."""
         self.problem: ClientError | None = None
         """The error of the reader's last attempt; None if it succeeded."""
         self.cluster_id: str | None = None
@@ -66,7 +70,10 @@ class Store:
 
     @contextmanager
     def held(self) -> Iterator[State]:
-        """Locks the state and the position, for a thread that may take long."""
+        """Keeps the state and the read position from changing during a `with` block.
+
+        The block may take long, because it does not delay lookups on the event loop.
+        """
         with self._turn:
             yield self.state
 

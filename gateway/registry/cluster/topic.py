@@ -1,9 +1,9 @@
 """Creates, checks, reads and writes the single partition of the `_schemas` topic.
 
-All Barnabas registries share one idempotent producer id. Each batch gets the sequence number that follows the last one
-that its writer has read from the topic. So the broker appends it only if no other registry has written since: a
-compare-and-set. The broker refuses a late batch, or treats it as a duplicate. A deposed leader cannot write, however
-long it paused.
+Writes are a compare-and-set, built on Kafka's idempotent producer. All Barnabas registries share one producer id. A
+registry gives its batch the sequence number that follows the last one it has read from the topic. So the broker appends
+the batch only if no other registry has written since. Otherwise the broker rejects the batch, or treats it as a
+duplicate. A former leader therefore cannot write from an outdated state, however long it was paused.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ class SchemasTopic:
         self._options = options
         self._partition = TopicPartition(options.topic, 0)
         self._place: tuple[int, Uuid] | None = None
-        """The cached leader and topic id, until a request fails."""
+        """The cached (leader's broker id, topic id) of the schemas topic. It is cleared when a request fails."""
 
     def close(self) -> None:
         self._client.close()
@@ -73,7 +73,10 @@ class SchemasTopic:
         return self._client.view().cluster_id, described.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
     def check_usable(self) -> None:
-        """Checks the login, the ACLs and the topic, without changing anything. A missing topic is usable."""
+        """Checks the login, the ACLs and the topic's settings, without changing anything.
+
+        The check passes if the topic does not exist yet.
+        """
         described = self._client.retry(lambda: self._describe(with_operations=True))
         if described.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             return

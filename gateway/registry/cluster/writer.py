@@ -5,7 +5,8 @@ has read them back. If another Barnabas registry has written meanwhile, the brok
 and the writer starts over.
 
 Confluent's registry and Karapace do not take part in that check, so their records can land just before our batch. If
-they use the same schema id or record key, their records win: the writer writes them again, and starts over.
+their records use the same schema id or record key as ours, theirs win. The writer then writes their records again,
+after ours, and starts over.
 
 A permanent deletion also stores the highest schema ids, in a `NOOP` record that Confluent's registry and Karapace
 ignore.
@@ -64,7 +65,13 @@ class Writer:
     def _append(
         self, changes: Sequence[TopicRecord], position: ReadPosition, seen: list[Record], until_s: float
     ) -> bool:
-        """Writes changes that were decided at `position`, and returns whether they took effect."""
+        """Writes `changes` to the topic, and returns whether they took effect.
+
+        False means that another registry's write got in the way.
+
+        `position` is how far the topic had been read when the changes were computed. `seen` collects the records that
+        the reader thread applies meanwhile.
+        """
         for batch in _batches(changes):
             offset = self._topic.append(batch, position.sequence)
             if offset is None:
@@ -87,9 +94,10 @@ class Writer:
         seen: list[Record],
         until_s: float,
     ) -> bool:
-        """Returns whether `batch` is still valid after another writer's records (`between`) landed just before it.
+        """Returns whether `batch` is still valid, given that another registry's records landed just before it.
 
-        If the batch has overwritten any of those records, they are written again.
+        `between` has the keys and values of the other registry's records. If the batch has overwritten any of them,
+        they are written again and the result is False.
         """
         covered = [
             TopicRecord(key, between[key]) for key, value in batch if between.get(key, value) != value and key != _NOOP

@@ -21,7 +21,10 @@ IMPORT: Final = "IMPORT"
 FORWARD: Final = "FORWARD"
 MODES: Final = (READWRITE, "READONLY", READONLY_OVERRIDE, IMPORT, FORWARD)
 _ALWAYS_SET: Final = ("", ABOVE_CONTEXTS)
-"""The scopes that always have settings and a mode. The registry's defaults apply to them until others are set."""
+"""The two scopes that always have settings and a mode: the default context and the global scope.
+
+They have the registry's defaults until someone sets other values.
+"""
 
 
 def level_named(text: str) -> str:
@@ -36,7 +39,10 @@ def level_named(text: str) -> str:
 
 
 def own_config(state: State, scope: str) -> Config | None:
-    """Returns this scope's own settings, with its effective compatibility level."""
+    """Returns the settings that were set directly on a subject or context, or None if there are none.
+
+    The compatibility level in the result is the effective one, which may be inherited.
+    """
     config = state.configs.get(scope, Config() if scope in _ALWAYS_SET else None)
     return None if config is None else replace(config, compatibility_level=state.config_in(scope).compatibility_level)
 
@@ -46,9 +52,9 @@ def own_mode(state: State, scope: str) -> str | None:
 
 
 def set_config(state: State, scope: str, fields: Mapping[str, Any]) -> Outcome[Config]:
-    """Updates the settings of a scope. A null field removes a setting, and a missing field keeps it.
+    """Updates the settings of a subject or context. A null field removes a setting, and a missing field keeps it.
 
-    `fields` use the names of the topic's records.
+    The keys of `fields` are spelled as in the records of `_schemas`.
     """
     check_scope(scope)
     try:
@@ -86,7 +92,7 @@ def set_mode(state: State, scope: str, text: str, is_forced: bool) -> Outcome[st
 
 
 def _clear_records(state: State, scope: str) -> list[TopicRecord]:
-    """Returns tombstones for a scope's soft-deleted versions, to clear the scope before an import.
+    """Returns tombstones for the soft-deleted versions of a subject or context, to clear it before an import.
 
     A CLEAR_SUBJECT record is not used, because Karapace would ignore it.
     """
@@ -100,7 +106,7 @@ def _clear_records(state: State, scope: str) -> list[TopicRecord]:
 
 
 def delete_mode(state: State, scope: str, is_recursive: bool) -> Outcome[str | None]:
-    """Deletes the mode of a scope. With `is_recursive`, the subjects of a context lose their modes too."""
+    """Deletes the mode of a subject or context. With `is_recursive`, a context's subjects lose their modes too."""
     mode = own_mode(state, scope)
     if mode is None and not is_recursive:
         raise errors.no_subject(scope)

@@ -57,7 +57,10 @@ def check_unreferenced(state: State, versions: Sequence[Version], with_deleted: 
 
 
 def erase_records(state: State, versions: Sequence[Version]) -> list[TopicRecord]:
-    """Returns the records that remove versions for good, the newest first, since it may refer to an older one."""
+    """Returns the records that delete these versions permanently.
+
+    The newest version comes first, because it may refer to an older one.
+    """
     if not versions:
         return []
     highest = change(Key(keytype=NOOP), HighestIds(state.highest_ids))

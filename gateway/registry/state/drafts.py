@@ -47,14 +47,14 @@ class RegisterSchemaRequest(Json):
 
 
 class Draft:
-    """A request's schema, parsed and in canonical form. Its `version` has neither a number nor an id yet."""
+    """The schema from a request, parsed and in canonical form. Its `version` has no version number or schema id yet."""
 
     def __init__(
         self, state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool, is_new: bool
     ) -> None:
         """Parses a request's schema. Raises ApiError.
 
-        `is_new` is for a schema that is being registered. It is then validated more strictly, and may not refer to
+        Set `is_new` if the schema is being registered. The schema is then validated more strictly, and may not refer to
         deleted versions.
         """
         if request.is_empty:
@@ -148,7 +148,11 @@ class Draft:
 
 
 def lenient_draft(state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool) -> Draft:
-    """Parses a schema for a lookup: strictly if possible, so that a registration can reuse it, else leniently."""
+    """Parses a request's schema for a lookup.
+
+    It first applies the strict rules for new schemas, so that a following registration can reuse the cached result. If
+    that fails, it applies the lenient rules for stored schemas.
+    """
     try:
         return Draft(state, subject, request, normalizes, is_new=True)
     except ApiError:
@@ -170,7 +174,7 @@ def look_up(
 
 
 def _resolve_references(state: State, subject: str, references: list[Reference], is_new: bool) -> tuple[Reference, ...]:
-    """Returns the references with a number in place of -1, which stands for the latest version."""
+    """Returns the schema references with each version -1, which means "latest", replaced by the actual number."""
     check_references(len(references))
     resolved = []
     for each in references:

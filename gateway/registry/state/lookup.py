@@ -1,5 +1,7 @@
-"""Finds versions by number, id or metadata. As in Confluent's registry, a subject that names no context is looked for
-in the other contexts too."""
+"""Finds schema versions by number, id or metadata.
+
+If a subject's name has no context prefix, the other schema contexts are searched too, as in Confluent's registry.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,7 @@ def namesakes(state: State, subject: str) -> Iterator[str]:
 
 
 def missing(state: State, subject: str, with_deleted: bool, otherwise: ApiError) -> ApiError:
-    """Returns the error for a failed lookup: "subject not found" if that is so, else `otherwise`."""
+    """Returns the error for a failed lookup: "subject not found" if the subject has no versions, else `otherwise`."""
     return no_subject(subject) if state.latest(subject, with_deleted) is None else otherwise
 
 
@@ -44,7 +46,8 @@ def by_number(state: State, subject: str, number: int, with_deleted: bool) -> Ve
 def by_id(state: State, id: int, subject: str) -> Version:
     """Returns a version with this schema id, preferably of `subject`. Raises ApiError if there is none.
 
-    `subject` determines the context in which the id is looked up. It may also be a whole context.
+    `subject` determines the schema context in which the id is looked up. It may also name only a context, such as
+    `:.team:`.
     """
     for each in namesakes(state, subject):
         if versions := state.uses(context_of(each), id).get(each):

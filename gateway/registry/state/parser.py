@@ -31,15 +31,21 @@ from schemas.schema import Incompatibility
 T = TypeVar("T")
 
 KEPT_CHARACTERS_MAX: Final = MAX_SCHEMA_CHARACTERS // 2
-"""The total text length of cached schemas and their references. A single larger schema is cached alone."""
+"""The size limit of the cache of parsed schemas, as the total length of their texts, including references.
+
+A single schema above the limit is still cached, but alone.
+"""
 WEIGHT_MIN: Final = 1024
-"""The least size that a schema counts as in the cache, because small ones take more memory than their text."""
+"""The minimum size that a schema counts as in the cache, because a small schema takes more memory than its text."""
 COMPARISONS_MAX: Final = 10_000
 REFERRED_CHARACTERS_MAX: Final = 2 * MAX_SCHEMA_CHARACTERS
 
 
 class Fingerprints(NamedTuple):
-    """Digests of the different texts of one stored schema, used to find it when a client sends any of them."""
+    """Hashes of the different ways to write one stored schema.
+
+    They find the schema, whichever of these forms a client sends.
+    """
 
     plain: bytes = b""
     normalized: bytes = b""
@@ -47,9 +53,10 @@ class Fingerprints(NamedTuple):
     resolved: bytes = b""
     """The digest of an Avro schema with its references inlined, as Java's serializer sends it."""
     fields: bytes = b""
-    """The digest of an Avro schema's field names. It is set only while `normalized` has not been computed.
+    """A hash of an Avro schema's field names.
 
-    Normalizing is slow, so it is put off until a lookup has the same field names.
+    It stands in for `normalized`, which is slow to compute. `normalized` is computed only when a lookup has the same
+    field names, and this hash is then cleared.
     """
 
 
@@ -85,7 +92,10 @@ class Parser:
             self._thread.lock = None
 
     def compute(self, work: Callable[[], T]) -> T:
-        """Runs slow work that does not use the state."""
+        """Runs slow work that does not use the registry's state.
+
+        Inside a `releasing` block, the state's lock is released while the work runs.
+        """
         lock = getattr(self._thread, "lock", None)
         if lock is None:
             return work()
@@ -98,7 +108,7 @@ class Parser:
     def schema(self, version: Version, is_new: bool = False) -> Schema:
         """Returns a version's parsed schema, from the cache if possible. Raises ApiError.
 
-        With `is_new`, it also rejects the faults that older registries let through.
+        With `is_new`, it also rejects schemas with errors that older registries accepted.
         """
         key, cache = _key(version), self._kept  # `forget` may replace the cache meanwhile.
         kept = cache.get(key)
@@ -137,10 +147,12 @@ class Parser:
     def conflict(
         self, level: Level, new: Version, schema: Schema, earlier: Iterable[Version], lenient: bool
     ) -> Conflict | None:
-        """Checks `new`, parsed as `schema`, for compatibility with earlier versions, like `levels.check`. Raises
-        ApiError.
+        """Checks whether the version `new` is compatible with the `earlier` versions.
 
-        The results are cached, so the writer repeats no comparison while it holds up other changes.
+        Returns the first conflict, or None. Raises ApiError.
+
+        `schema` is the parsed form of `new`. This works like `levels.check`, but caches its results. So the writer
+        thread, which handles one change at a time, does not have to repeat a comparison.
         """
         if level is Level.NONE:
             return None
@@ -161,7 +173,7 @@ class Parser:
         return None
 
     def is_respelled(self, known: Version, other: Version) -> bool:
-        """Returns whether two versions are the same schema, printed differently."""
+        """Whether two versions have the same schema, apart from how its text is formatted."""
         if known.language != other.language:
             return False
         try:
@@ -172,13 +184,19 @@ class Parser:
             return False
 
     def forget(self, version: Version) -> None:
-        """Clears the caches after a version was removed, because another schema may take its place, also in
-        references."""
+        """Clears the caches after a version was removed.
+
+        Another schema may be registered under the same version, and references to that version would then mean the new
+        schema.
+        """
         self._prints.pop((context_of(version.subject), version.id), None)
         self._kept, self._comparisons = Cache(KEPT_CHARACTERS_MAX), Cache(COMPARISONS_MAX)
 
     def _is_stored(self, version: Version) -> bool:
-        """Whether a version is still in the state. While the lock was free, it may have been deleted or replaced."""
+        """Whether a version is still in the state.
+
+        It may have been deleted or replaced while this thread had released the state's lock.
+        """
         return self._find(version.subject, version.version) is version
 
     def _dependencies(self, root: Version) -> list[Version]:

@@ -50,7 +50,7 @@ class Reference(msgspec.Struct, frozen=True):
 
 
 class Version(Json, kw_only=True):
-    """A version of a subject. Nothing changes it once it is in the state."""
+    """One version of a subject's schema. It is never modified after it was added to the registry's state."""
 
     subject: str
     version: int
@@ -137,7 +137,7 @@ class TopicRecord(NamedTuple):
 
 
 class Outcome(NamedTuple, Generic[T]):
-    """The result of a changing call: its response, which is valid once `changes` are written to the topic."""
+    """The result of a call that changes the registry: the records to write, and the response to send afterwards."""
 
     answer: T
     changes: list[TopicRecord] = []  # noqa: RUF012

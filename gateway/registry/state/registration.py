@@ -1,6 +1,7 @@
 """Registers schemas, and checks them against earlier versions and reserved field names.
 
-Equal content has one id in its context, under any number of subjects. A new id is the highest ever given plus one.
+Within a schema context, equal schemas share one id, whichever subjects they belong to. A new id is one more than the
+highest id ever assigned.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ from schemas.levels import Conflict, Level
 from schemas.limits import MAX_INCOMPATIBILITIES
 
 SENTENCES_MAX: Final = 5
-"""The most readable reasons at the start of an error message. Its details list all."""
+"""The most plain-language reasons that an incompatibility error begins with. The error's details list all reasons."""
 RESERVED_PROPERTY: Final = "confluent:reserved"
 RESERVED_PREFIX: Final = "$$"
 
@@ -50,7 +51,10 @@ class CompatibilityFailure(NamedTuple):
 
 
 def registered(state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool) -> Version | None:
-    """Returns the existing version that makes a registration unnecessary. Needs no leader. Raises ApiError."""
+    """Returns the subject's existing version that matches a registration request, or None if there is none.
+
+    This changes nothing, so any registry can call it, and not only the leader. Raises ApiError.
+    """
     _check_request(subject, request)
     latest = state.latest(subject)
     if latest is None:
@@ -70,7 +74,10 @@ def registered(state: State, subject: str, request: RegisterSchemaRequest, norma
 
 
 def register(state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool) -> Outcome[Version]:
-    """Registers a schema, and returns its version with the records to write, if it is new. Raises ApiError."""
+    """Registers a schema, and returns its version and the records to write.
+
+    There are no records if the schema is already registered. Raises ApiError.
+    """
     known = registered(state, subject, request, normalizes)
     if known is not None:
         return Outcome(known)
@@ -194,16 +201,20 @@ def _new_context_records(state: State, context: str) -> list[TopicRecord]:
 
 
 def _superseded_tombstones(state: State, new: Version) -> list[TopicRecord]:
-    """Returns tombstones for earlier, soft-deleted versions with the same id, unless a schema refers to them."""
+    """Returns tombstones for the subject's earlier, soft-deleted versions that have the same schema id as `new`.
+
+    A version that another schema refers to is kept.
+    """
     versions = state.uses(context_of(new.subject), new.id).get(new.subject, ())
     old = (each for each in versions if each.deleted and each.version < new.version and not state.referrers(each, True))
     return state.tombstones(map(schema_key, old))
 
 
 def breaches(schema: Schema, new: Version, latest: Version | None) -> list[str]:
-    """Returns a message for each reserved field name that the new version uses, or no longer reserves. Raises ApiError.
+    """Returns a message for each violation of a subject's reserved field names. Raises ApiError.
 
-    Under `validateFields`, a subject reserves field names in its metadata permanently.
+    With the `validateFields` setting, a subject's metadata can reserve field names. A new version must neither use a
+    reserved name nor drop a reservation.
     """
     for name in schema.field_names:
         if name.startswith(RESERVED_PREFIX):

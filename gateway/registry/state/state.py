@@ -1,8 +1,10 @@
 """Everything that the records of `_schemas` say, with the indexes that the calls need.
 
-An id keeps its first schema: a later record with the same id and another schema is rejected, as in Confluent's
-registry. Compaction would keep the rejected record, so `repairs` returns records that overwrite it. Schemas are not
-parsed while the topic is read, unless two records have the same id and different schema texts.
+A schema id keeps its first schema. A later record with the same id and another schema is rejected, as in Confluent's
+registry. Log compaction would keep the rejected record and drop the accepted one, so `repairs` returns records that
+overwrite the rejected one.
+
+Schemas are not parsed while the topic is read, unless two records have the same id and different schema texts.
 """
 
 from __future__ import annotations
@@ -50,9 +52,10 @@ class State:
         self._guids: dict[str, list[tuple[str, int]]] = {}
         self._referrers: dict[tuple[str, int], set[tuple[str, int]]] = {}
         self._spellings: dict[bytes, set[bytes]] = {}
-        """For each record key in our encoding, the other encodings of that key that occur in the topic.
+        """The other spellings of record keys that occur in the topic, by this registry's spelling of the key.
 
-        Compaction treats each encoding as a separate key, so each needs its own tombstone.
+        Other registries may write the same JSON key with different bytes. Compaction treats each spelling as a separate
+        key, so each needs its own tombstone.
         """
         self._rejected: dict[bytes, Version] = {}
         """The keys whose last record was rejected."""
@@ -81,7 +84,7 @@ class State:
         return None
 
     def with_guid(self, guid: str) -> list[Version]:
-        """Returns a version for each id that has this GUID."""
+        """Returns the schemas that have this GUID, as one version for each schema id."""
         return [found for place in self._guids.get(guid, ()) if (found := self.with_id(*place)) is not None]
 
     def referrers(self, version: Version, with_deleted: bool) -> list[Version]:
@@ -101,7 +104,10 @@ class State:
         return [version for subject in subjects for version in self.subjects[subject].values()]
 
     def config_in(self, scope: str) -> Config:
-        """Returns the effective settings of a scope. For each setting, the narrowest scope that has it wins."""
+        """Returns the effective settings of a subject or context.
+
+        Each setting comes from the narrowest scope that sets it.
+        """
         merged = self.defaults
         for each in reversed(scopes_of(scope)):
             if each in self.configs:
@@ -122,7 +128,10 @@ class State:
     # New records.
 
     def tombstones(self, keys: Iterable[Key]) -> list[TopicRecord]:
-        """Returns the tombstones for these keys, one for each encoding that a key has in the topic."""
+        """Returns the tombstones for these keys.
+
+        A key that occurs in the topic in several JSON spellings gets one tombstone for each.
+        """
         return [
             TopicRecord(spelling, None)
             for key in map(encode_key, keys)
@@ -265,7 +274,10 @@ class State:
 
 
 def _as_version_of(known: Version, new: Version) -> Version:
-    """Returns `new` with the content of `known`, a version with the same schema id, so that both share one text."""
+    """Returns a copy of `known` with the subject, version number and deletion flag of `new`.
+
+    Both have the same schema id, so this lets them share one schema text in memory.
+    """
     return replace(known, subject=new.subject, version=new.version, deleted=new.deleted)
 
 

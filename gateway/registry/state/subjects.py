@@ -1,6 +1,9 @@
-"""Names of subjects. `:.team:orders` is the subject `orders` in the context `.team`; a plain name is in `.`.
+"""Parses and checks the names of subjects and schema contexts.
 
-A scope is a subject, a whole context (`:.team:`), or the default context (the empty text). Settings have a scope.
+`:.team:orders` is the subject `orders` in the context `.team`. A plain name is in the default context, `.`.
+
+A *scope* is anything that can have settings: a subject, a whole context (`:.team:`), or the default context (the empty
+string).
 """
 
 from __future__ import annotations
@@ -37,7 +40,7 @@ def joined(context: str, name: str = "") -> str:
 
 
 def within(context: str, subject: str) -> str:
-    """Returns a subject's canonical name. It is placed in `context` unless it names a context itself."""
+    """Returns a subject's canonical name. If `subject` has no context prefix, it gets that of `context`."""
     if subject.startswith(ALL_CONTEXTS):
         return subject
     return joined(*split(subject)) if subject.startswith(":.") else joined(context, subject)
@@ -52,7 +55,7 @@ def context_named(text: str) -> str:
 
 
 def scopes_of(scope: str) -> list[str]:
-    """Returns the scopes whose settings apply to this one, the narrowest first."""
+    """Returns the scopes whose settings apply to a subject or context: itself first, and then the wider ones."""
     return list(dict.fromkeys((scope, joined(context_of(scope)), ABOVE_CONTEXTS)))
 
 

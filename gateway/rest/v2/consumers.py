@@ -53,7 +53,10 @@ class _Creation(Body):
     reset: str | None = msgspec.field(default=None, name="auto.offset.reset")
     auto_commit: str | bool | None = msgspec.field(default=None, name="auto.commit.enable")
     kafka_auto_commit: str | bool | None = msgspec.field(default=None, name="enable.auto.commit")
-    """Kafka's own name for `auto.commit.enable`. Ignoring it would commit offsets against the user's wish."""
+    """Kafka's name for the REST option `auto.commit.enable`.
+
+    It is accepted too, because ignoring it could commit offsets that the user does not want committed.
+    """
     min_bytes: MinBytes | None = msgspec.field(default=None, name="fetch.min.bytes")
     timeout_ms: Timeout | None = msgspec.field(default=None, name="consumer.request.timeout.ms")
     # Confluent's proxy has a second name for each of the two.

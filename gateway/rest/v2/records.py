@@ -1,6 +1,7 @@
 """Serves a consumer's request for records.
 
-The consumer's positions advance only if the HTTP client is still connected, so that no records are lost.
+The consumer's positions advance only if the HTTP client is still connected. Otherwise the client would miss the records
+of the response that it never received.
 """
 
 from __future__ import annotations
@@ -128,8 +129,10 @@ def _reader_of(format: str, caller: Caller) -> Callable[[bytes, Source, Headers]
 
 def _converter(read: Callable[[bytes, Source, Headers], object]) -> Callable[[TopicPartition, Record], bytes]:
     def read_key(key: bytes, topic: str, headers: Headers) -> object:
-        """Decodes a key in the consumer's format, or returns its bytes, since keys are often plain strings or
-        numbers."""
+        """Decodes a key in the consumer's format, or returns its bytes if that fails.
+
+        Keys are often plain strings or numbers, even if the values have a schema.
+        """
         try:
             return read(key, Source(topic, "key"), headers)
         except SerializationError:

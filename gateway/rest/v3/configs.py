@@ -1,4 +1,4 @@
-"""The settings of topics, of brokers, and the defaults of all brokers. All three have the same calls."""
+"""The API v3 calls for topic settings, broker settings, and the cluster-wide defaults of broker settings."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Produces a stream of JSON records, and sends a result for each in order while more arrive.
+"""Produces the records of a streamed JSON request, and streams back one result per record, in order.
 
-The status is 200 once the stream has begun, so each result has its own `error_code`. Records that arrive together are
-produced together.
+The HTTP status is 200 once the stream has begun, so each result has its own `error_code`. Records that arrive together
+are produced together.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ class _Record(Body):
 class _Converted(NamedTuple):
     record: NewRecord
     fields: dict[str, Any]
-    """The `key` and `value` fields of the result."""
+    """The `key` and `value` fields for this record's entry in the response, with details such as type and size."""
 
 
 async def produce(callers: Callers, request: Request) -> Response:
@@ -102,7 +102,7 @@ async def _answers(
 
 
 def _split(splitter: Splitter, piece: bytes) -> tuple[list[bytes], ApiError | None]:
-    """Returns the JSON objects that end in this piece of the stream, and the error that stopped it, if any."""
+    """Returns the JSON objects that this chunk of the request completes, and any error that stopped the parsing."""
     objects: list[bytes] = []
     try:
         for each in splitter.objects(piece):
@@ -113,7 +113,7 @@ def _split(splitter: Splitter, piece: bytes) -> tuple[list[bytes], ApiError | No
 
 
 class _NeedsRegistryError(Exception):
-    """A record has a schema, so the registry's threads must convert it."""
+    """Raised if a record has a schema, and so must be converted on a thread that may call the Schema Registry."""
 
 
 class _Stream:
@@ -179,8 +179,11 @@ class _Stream:
     def _bytes(
         self, part: str, given: _Data | None, headers: list[tuple[str, bytes | None]], fields: dict[str, Any]
     ) -> bytes | None:
-        """Serializes a record's key or value, adds its details to `fields`, and updates a header that names its
-        schema."""
+        """Serializes a record's key or value, as `part` says, and returns its bytes.
+
+        It also adds the type, size and schema to `fields`, for the response. If one of the `headers` holds the part's
+        schema id, that header is updated.
+        """
         if given is None or given.data == NULL:
             return None
         kind = (given.type or "").upper()
@@ -283,7 +286,10 @@ class Splitter:
         return len(self._held)
 
     def objects(self, piece: bytes) -> Iterator[bytes]:
-        """Yields the objects that end in this piece. Raises ApiError where the stream cannot go on."""
+        """Takes the next chunk of the stream, and yields the JSON objects that it completes.
+
+        Raises ApiError if the stream cannot be parsed any further.
+        """
         self._held += piece
         while self._finds_end():
             found = bytes(self._held[: self._position])
