@@ -24,7 +24,10 @@ class ListenerKind(Enum):
 
 
 class ListenerAcls(NamedTuple):
-    """The required ACLs on each kind of listener; None where the API is not supported."""
+    """The ACLs that an API requires on each kind of listener.
+
+    None means that this kind of listener does not serve the API.
+    """
 
     broker: RequiredAcls | None = None
     controller: RequiredAcls | None = None
@@ -57,7 +60,8 @@ class Api:
     on_controller: str | None = None
     """The handler module on controller listeners, if it differs from `name`."""
     lowest_advertised: int | None = None
-    """The minimum version to advertise in ApiVersions, where clients need it to be lower than the supported minimum."""
+    """The minimum version to advertise in ApiVersions, if it differs from the lowest supported version. Some clients
+    work only if an older version is advertised."""
     cancel_on_disconnect: bool = False
     """Whether a waiting request is cancelled when its client disconnects. This is set only for APIs that read."""
 

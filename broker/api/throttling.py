@@ -5,7 +5,8 @@ longest delay applies: that of the byte rate, of the request quota, or of the co
 Requests between nodes are exempt.
 
 A request's time is its work on the event loop until the response is ready, so 100 % is one fully busy loop. Waiting and
-sending do not count. Decoding counts, unless the request exceeds `LONG_REQUEST_BYTES` and has no records.
+sending do not count. Decoding counts too. The exception is a request that is larger than `LONG_REQUEST_BYTES` and has
+no records, whose decoding is not counted.
 
 `Dispatcher` uses this module only while quotas are set. Counterpart: RequestHandlerHelper, and the throttling of
 Produce and Fetch in KafkaApis.
@@ -52,7 +53,8 @@ class Charges(msgspec.Struct, eq=False):
 
     @property
     def spent_percent(self) -> float:
-        """The event loop's time for the request, in hundredths of a second."""
+        """The time that the event loop has spent on the request, in percent of one second, which is the unit of request
+        quotas."""
         working_s = 0.0 if self._begun_s is None else self._monotonic() - self._begun_s
         return (self._spent_s + working_s) * PERCENT
 
@@ -78,8 +80,10 @@ class Charges(msgspec.Struct, eq=False):
         return math.inf if self.is_exempt else self._quotas.fetch.most_at_once(*self.client)
 
     def fetched(self, response_size: Callable[[], int]) -> int:
-        """Charges a consumer for its response and returns the throttle time in ms. A throttled consumer gets no data
-        and is not charged for it."""
+        """Charges a fetch response to the consumer's quotas, and returns the throttle time in ms.
+
+        If the consumer is throttled, it gets no records, so their bytes are not charged.
+        """
         quotas, self.is_charged = self._quotas, True
         size = response_size() if quotas.fetch.is_active else 0  # Computing the size is as slow as encoding.
         request_ms = quotas.request.record(*self.client, self.spent_percent)
@@ -90,8 +94,9 @@ class Charges(msgspec.Struct, eq=False):
         return self._longest_throttle_ms((quotas.fetch, bytes_ms), (quotas.request, request_ms))
 
     def delivered(self, size: int) -> int:
-        """Charges a share group member for its records, which it gets even if throttled. Returns the throttle time in
-        ms.
+        """Charges `size` bytes of records to a share group member's quotas, and returns the throttle time in ms.
+
+        The member gets the records even if it is throttled.
         """
         quotas, self.is_charged = self._quotas, True
         request_ms = quotas.request.record(*self.client, self.spent_percent)

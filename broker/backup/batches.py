@@ -1,4 +1,4 @@
-"""Validates the record batches of an offset range, before they are uploaded and when they are read back. Pure."""
+"""Validates the record batches of an offset range, before they are uploaded and when they are read back."""
 
 from __future__ import annotations
 
@@ -23,7 +23,8 @@ class CheckedBatches(NamedTuple):
 
 
 def check_batches(parts: Iterable[Buffer], start_offset: int, end_offset: int) -> CheckedBatches:
-    """Returns the intact batches between two offsets, and the gaps that damaged batches leave.
+    """Returns the intact batches between two offsets, and the offset ranges that are missing because batches are
+    damaged.
 
     Each part must begin with a batch. Batches outside the offsets are left out.
     """

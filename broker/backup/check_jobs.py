@@ -2,10 +2,12 @@
 
 The jobs run in the node's I/O process.
 
-A check takes up to 123 reads for points and metadata, and about 64 to read data back. It also takes one listing for
-every 1,000 points and every 1,000 data objects. With tiered topics it reads the backup of `__remote_log_metadata`,
-takes about 100 reads for remote segments, and one listing for every 1,000 of their objects. For one busy node with
-17,000 points and as many objects, the 4,320 checks of 30 days are at most 0.8 million reads and 160,000 listings.
+The cost of one check, in requests to the store: up to 123 reads for points and metadata, about 64 reads of data, and
+one listing for every 1,000 points and every 1,000 data objects. Tiered topics add the backup of
+`__remote_log_metadata`, about 100 reads of remote segments, and one listing for every 1,000 of their objects.
+
+For example, one busy node with 17,000 points and as many objects runs 4,320 checks in 30 days. They make at most 0.8
+million reads and 160,000 listings.
 """
 
 from __future__ import annotations
@@ -42,7 +44,8 @@ from storage.remote.segment_metadata import RemoteSegment, decode_event
 
 READ_OBJECTS: Final = 64
 READ_SEGMENTS: Final = 16
-"""The maximum number of remote segments that a check samples. For the others it only checks that they exist."""
+"""The maximum number of remote segments that one check reads from. For all other segments, it only checks that they
+exist."""
 LOG_BYTES_PER_INDEX_BYTE: Final = 200
 """The ratio used to estimate the size of a remote segment's indexes, which a check reads. By default, indexes take at
 most 20 bytes per 4 KiB of records.
@@ -53,18 +56,21 @@ REPORTED_SEGMENTS: Final = 1000
 @dataclass(slots=True)
 class Findings:
     problem: str = ""
-    """The first damage that keeps the point from being restored."""
+    """A description of the first damage found that would make a restore of the backup point fail; empty if none was
+    found."""
     has_gaps: bool = False
     lost_keys: set[str] = field(default_factory=set)
     damaged_ranges: set[Range] = field(default_factory=set)
     oldest: PointHeader | None = None
     """The oldest backup point that can still be restored. Set only if older points have disappeared from the store."""
     unread_objects: set[str] = field(default_factory=set)
-    """The keys of the backup objects that checks have not read back yet. It is refilled once all have been read."""
+    """The keys of the backup objects that no check has read back in the current pass. Once all objects have been read,
+    a new pass begins with the full set."""
     data_usage: ReadUsage = field(default_factory=ReadUsage)
     index_usage: ReadUsage = field(default_factory=ReadUsage)
     damaged_objects: tuple[str, ...] = ()
-    """The keys of the objects with a damaged range. A check that ends before reading data keeps the previous list."""
+    """The keys of the backup objects that contain damaged data. If a check ends before it has read any data, this is
+    the list from the previous check."""
     tiered_logs: bytes = b""
     """The pickled input for `check_remote_segments`. The I/O process pickles it, to spare the node's event loop."""
 

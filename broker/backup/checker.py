@@ -63,8 +63,10 @@ class Checker:
         writer.on_loss = self._on_loss
 
     def _tiered_store_now(self) -> tuple[int, str | None]:
-        """Returns a value that changes when the tiered store is replaced, comes back, or is accepted by the
-        operator.
+        """Returns a value that identifies the state of the tiered store, so that the caller can detect changes.
+
+        The value changes when the store is replaced, when the original store comes back, and when the operator accepts
+        a new store.
         """
         safeguards, config = self._context.replicas.safeguards, self._context.image().configs.of_cluster()
         return safeguards.count(Reason.TIERED_STORE_REPLACED), config.get("barnabas.tiered.accept.store")
@@ -149,7 +151,8 @@ class Checker:
     async def check_final_point(self, header: PointHeader) -> None:
         """Checks the point written at shutdown. Raises StoreError.
 
-        Time is short, so objects that are not known to be damaged are read back only if the previous check failed.
+        To keep the shutdown short, this normally reads back only the data objects that are known to be damaged. It
+        samples other objects only if the previous check failed.
         """
         self._take(*await self._check(header, self._seed if self.result.failure else None))
 

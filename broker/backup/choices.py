@@ -1,13 +1,16 @@
-"""Determines whether the backup holds the records of the chosen replica, after a partition's replicas had diverged.
+"""Determines whether the backup holds the right records of a partition whose replicas had diverged.
+
+When replicas have diverged, one of them is chosen and the others are rejected. A *choice* is the record of that
+decision.
 
 Diverged replicas can have the same leader epochs, so the epoch comparison in planning.py cannot tell them apart.
 Instead, brokers store the leader epoch in which the chosen replica became leader, and report it with their log
 positions. If the partition's backup has a lower `chosen_epoch`, that leader or a later one uploads the partition again.
 If a rejected replica becomes leader again before its log is replaced, the choice is repeated in a later epoch.
 
-Each broker also compares the choices that it knows with the backup coordinator's status. So it does not report "ok"
-before the coordinator has learned of them, or while the coordinator runs a release that ignores them. This module does
-no I/O.
+Each broker also compares the choices that it knows with the backup coordinator's status. So a broker does not report
+the backup as "ok" until the coordinator has learned of these choices, nor while the coordinator runs a release that
+ignores choices. This module does no I/O.
 """
 
 from __future__ import annotations
@@ -19,7 +22,7 @@ from storage.backup.state import BackupState
 
 
 def list_backed_up(choices: Choices, latest: BackupState | None) -> Choices:
-    """Returns the `chosen_epoch` that the latest backup point has for each partition in `choices`.
+    """For each partition in `choices`, returns the choice that the latest backup point reflects (its `chosen_epoch`).
 
     A choice records which replica was kept after a partition's replicas had diverged.
     """

@@ -30,8 +30,10 @@ BYTES_PER_NEW_BYTE: Final = 2
 
 
 def budget_for(new_bytes: int) -> int:
-    """Returns how many bytes a point may upload again for consolidation, given the bytes produced per interval. A fixed
-    amount would fall behind fast producers.
+    """Returns how many bytes one backup point may upload again in order to merge small ranges.
+
+    The budget grows with `new_bytes`, the bytes produced per backup interval. With a fixed budget, merging could not
+    keep up with fast producers.
     """
     return BYTES_PER_POINT + BYTES_PER_NEW_BYTE * new_bytes
 
@@ -56,8 +58,10 @@ def begin_consolidation(
 
 
 def _groups(ranges: Sequence[Range]) -> Iterator[list[Range]]:
-    """Groups adjacent ranges that are worth joining; any other range forms a group of its own. Groups and their ranges
-    come newest first.
+    """Groups a partition's ranges for merging. Adjacent ranges that are worth merging share a group, and any other
+    range is a group of its own.
+
+    The groups are yielded newest first, and the ranges within each group are also newest first.
     """
     group: list[Range] = []
     size = 0

@@ -63,7 +63,7 @@ class BackupContext:
 
     @property
     def poll_period_s(self) -> float:
-        """How often to ask the store for changes while no point is written."""
+        """How often an idle cluster checks whether another writer has changed the backup store, in seconds."""
         return min(12 * self.interval_s, 60.0)
 
     def report_settings(self) -> dict[str, str | None]:

@@ -1,4 +1,5 @@
-"""Makes a backup point every interval in which something has changed. It runs on the active broker with the lowest id.
+"""The backup coordinator: makes a backup point once per interval, if anything has changed. It runs on the active broker
+with the lowest id.
 
 1. Poll: if neither a log nor the metadata has changed, no point is made. The coordinator then only checks
    occasionally whether a restored cluster has taken over the backup, or the store has been replaced.
@@ -48,7 +49,8 @@ from storage.backup.points import BrokerSettings, PartitionBackup, PartitionKey
 PAUSE_MS: Final = 50
 """The initial time limit for pausing the high watermarks during a cut. It doubles if brokers respond too slowly."""
 STALE_INTERVALS: Final = 2
-"""How many backup intervals to wait for partitions without a reporting leader, before writing an incomplete point."""
+"""How many backup intervals to wait for partitions whose leader has not reported a log position. After that, an
+incomplete backup point is written without their new records."""
 
 
 class Cut(NamedTuple):
@@ -58,9 +60,10 @@ class Cut(NamedTuple):
 
 
 class _Basis(NamedTuple):
-    """The draft begun after this coordinator's last backup point, and the topics in that point.
+    """What the coordinator remembers from its last backup point: the draft of the next point, and the topics at that
+    time.
 
-    While both are still current, the next point needs to process only the partitions that have changed.
+    If neither has been replaced since, the next point needs to process only the partitions that have changed.
     """
 
     draft: Draft
@@ -76,14 +79,15 @@ class Coordinator:
         self.current: Instant | None = None
         """The latest time at which the backup is known to have had all committed records."""
         self._digests: dict[int, bytes] = {}
-        """The digest of each broker's log positions at the last cut that was backed up, by broker id."""
+        """By broker id, the digest of the log positions that the broker reported for the last backup point."""
         self._members: list[Uuid] = []
         """The incarnations of the unfenced brokers at the last poll."""
         self._settings: list[BrokerSettings] = []
         """The settings that the unfenced brokers reported at the last poll."""
         self._pause_ms = PAUSE_MS
         self._stale_since_s: float | None = None
-        """When the current wait for stale partitions began; None if there is none."""
+        """When the coordinator began to wait for partitions whose leaders have reported no valid log position; None if
+        it is not waiting."""
         self.expiry = Expiry(context, writer)
         self._started = context.now()
         self._listed_s = self._started.monotonic_s
@@ -91,15 +95,12 @@ class Coordinator:
         self._maintenance = Maintenance(writer.erasure)
         self.checker = Checker(context, writer, self._maintenance, known)
         self.gaps = self.stale = ""
-        """Descriptions of what the latest point lacks: damaged offsets (`gaps`), and unreported partitions
-        (`stale`).
-        """
+        """Descriptions of what the latest backup point lacks. `gaps` describes damaged offsets, and `stale` describes
+        partitions whose leaders reported no valid log position."""
         self._choices: Choices = ()
         self.backed_up_choices: Choices | None = None
-        """For each partition whose replicas had diverged, the choice of replica that the latest backup point reflects.
-
-        It is None until the brokers have been polled.
-        """
+        """For each partition whose replicas had diverged, which replica's records the latest backup point holds (see
+        choices.py). It is None until the brokers have been polled."""
         self.rejected = ""
         """A description of the partitions whose replicas had diverged, and whose chosen replica may not be backed up
         yet.
@@ -172,7 +173,8 @@ class Coordinator:
         return self._writer.has_settings(image, self._settings) and await self._writer.has_metadata(image)
 
     def _has_work(self, now: Instant) -> bool:
-        """Whether a point may be needed although nothing has changed."""
+        """Whether a backup point may be needed even though no log and no metadata has changed, for example to repair
+        damage or to erase deleted records."""
         writer, maintenance = self._writer, self._maintenance
         is_rewriting = maintenance.is_repairing or maintenance.is_erasing or self._is_erasure_due(now)
         return is_rewriting or writer.draft.needs_full or writer.is_proof_deleted or bool(self.rejected)
@@ -252,8 +254,10 @@ class Coordinator:
         self.gaps, self.stale = gaps, _describe_stale(positions.stale, image) if positions.stale else ""
 
     def _measure_rate(self, cut: Cut) -> None:
-        """Updates the estimate of bytes produced per backup interval. It is scaled by the elapsed time, because a slow
-        point collects more records, and must not make the next point slower still.
+        """Updates the estimate of how many bytes are produced per backup interval.
+
+        The new bytes of a backup point are scaled by the time that has actually passed. A slow point collects more
+        records. Without scaling, that would raise the upload budget of the next point, and make it slower still.
         """
         draft, interval_s = self._writer.draft, self._context.interval_s
         if self._last_cut_s is not None:
@@ -262,8 +266,9 @@ class Coordinator:
         self._last_cut_s, draft.new_bytes = cut.time.monotonic_s, 0
 
     async def _check_positions(self, cut: Cut, image: MetadataImage, basis: _Basis | None) -> set[PartitionKey] | None:
-        """Validates the log positions that the brokers reported for a cut. Returns the partitions whose positions have
-        changed, or None if all partitions must be processed.
+        """Validates the log positions that the brokers reported for a backup point.
+
+        Returns the partitions whose positions have changed, or None if all partitions must be processed.
         """
         writer, positions = self._writer, self._positions
         changed = await compute_in_slices(positions.receive(cut.replies), self._clock)
@@ -289,8 +294,10 @@ class Coordinator:
         return partitions
 
     def _keep_unlisted_records(self, image: MetadataImage) -> Generator[None, None, None]:
-        """Keeps newly tiered records in the backup while `__remote_log_metadata` is not backed up to the cut, because a
-        restore would not find their remote segments.
+        """Keeps newly tiered records in the backup if the backup of `__remote_log_metadata` is out of date.
+
+        Records in tiered storage are normally left out of the backup. But a restore finds their remote segments only
+        through that topic.
         """
         positions = self._positions
         topic = image.topics.by_name.get(REMOTE_LOG_METADATA_TOPIC)
@@ -300,7 +307,11 @@ class Coordinator:
                 yield
 
     def _wait_for_leaders(self, stale: list[PartitionKey], image: MetadataImage) -> None:
-        """Raises RetryError while some partitions have no reporting leader, until `STALE_INTERVALS` have passed."""
+        """Raises RetryError because the leaders of the `stale` partitions have reported no log position.
+
+        Once this has lasted `STALE_INTERVALS` backup intervals, it returns instead, so that an incomplete point is
+        written.
+        """
         now_s, latest = self._clock.monotonic(), self._writer.latest
         # Once this coordinator's points are incomplete, waiting again would only delay the other partitions.
         if not stale or (latest is not None and self._has_written and latest.header.stale):
@@ -356,8 +367,10 @@ class Coordinator:
     async def _differs(
         self, partitions: Mapping[PartitionKey, PartitionBackup], only: list[PartitionKey] | None, image: MetadataImage
     ) -> bool:
-        """Whether anything has changed that justifies a new point. New leader epochs alone do not count. Otherwise a
-        copy of an idle cluster would take over the backup just by starting.
+        """Whether anything has changed that justifies a new backup point.
+
+        A change of leader epochs alone does not count. A copy of a cluster gets new leader epochs when it starts, and
+        would otherwise write a point and so take over the original's backup.
         """
         latest = self._writer.latest
         if latest is None or self._writer.draft.needs_full or self._writer.is_proof_deleted:

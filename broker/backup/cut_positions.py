@@ -1,4 +1,4 @@
-"""Collects the log positions that the brokers report for a cut, and decides which are valid. Pure."""
+"""Collects the log positions that the brokers report for a backup point, and decides which are valid. Does no I/O."""
 
 from __future__ import annotations
 
@@ -11,17 +11,22 @@ from storage.backup.points import PartitionBackup, PartitionKey
 
 
 class CutPositions:
-    """The log positions that all brokers reported for a cut. Long methods are generators, to allow time slicing."""
+    """The log positions that all brokers reported for one backup point.
+
+    Long methods are generators, to allow time slicing.
+    """
 
     def __init__(self) -> None:
         self.digests: dict[int, bytes] = {}
-        """The digest of each broker's last report. A broker that still has this digest sends only its changes."""
+        """The digest of each broker's last report, by broker id. It is sent with the next request, and a broker whose
+        own digest matches reports only its changes."""
         self._reported: dict[int, dict[PartitionKey, Position]] = {}
         self.valid: dict[PartitionKey, Position] = {}
         self.leaders: dict[PartitionKey, int] = {}
         self.others: list[PartitionKey] = []
         self.stale: list[PartitionKey] = []
-        """The partitions without a valid position that may have records which the backup lacks."""
+        """The partitions that may have records which the backup lacks, because no valid log position was reported for
+        them."""
 
     def receive(self, replies: Mapping[int, Reply]) -> Generator[None, None, set[PartitionKey]]:
         """Stores the brokers' reports, and returns the partitions for which a report has changed."""
@@ -43,8 +48,11 @@ class CutPositions:
         return changed
 
     def check_all(self, topics: TopicsImage, known: Mapping[PartitionKey, PartitionBackup]) -> Iterator[None]:
-        """Sorts all partitions into those with a valid position and those without. `known` holds the partitions of the
-        latest point.
+        """Validates the reported log position of every partition, and stores the results in `valid`, `others` and
+        `stale`.
+
+        A position is valid if it comes from the partition's current leader, in the current leader epoch. `known` has
+        the partitions of the latest backup point.
         """
         reported = self._reported
         self.valid, self.leaders, self.others, self.stale = {}, {}, [], []
@@ -66,7 +74,8 @@ class CutPositions:
     def check_changed(self, changed: Iterable[PartitionKey]) -> Generator[None, None, bool]:
         """Validates only the changed positions, as a shortcut for `check_all` while the topics are unchanged.
 
-        Returns False if any partition lacked or lacks a valid position. The caller must then run `check_all`.
+        Returns False if some partition has no valid position now, or had none at the previous check. The caller must
+        then run `check_all`.
         """
         if self.others:
             return False

@@ -21,7 +21,7 @@ class Draft:
         self.partitions: dict[PartitionKey, PartitionBackup] = {} if latest is None else dict(latest.partitions)
         self.object_sizes: dict[str, int] = {} if latest is None else dict(latest.object_sizes)
         self.unfinished: dict[PartitionKey, tuple[Position, Plan]] = {}
-        """The position and upload plan of each partition that is not yet uploaded up to the cut."""
+        """The log position and upload plan of each partition that is not yet fully uploaded for this backup point."""
         self.positions: Mapping[PartitionKey, Position] = {}
         self.new_bytes = 0
         """The number of bytes uploaded for new records, not counting ranges that were uploaded again."""
@@ -31,7 +31,8 @@ class Draft:
         self.lost_keys: set[str] = set()
         """The keys of objects that are lost from the store, so that the new backup point must not refer to them."""
         self._damaged_logs: dict[PartitionKey, int] = {} if previous is None else previous._damaged_logs
-        """The leader epoch of each compacted log that is damaged on disk, and so must not replace its backup."""
+        """The compacted logs that are damaged on disk, each with the leader epoch in which the damage was found. During
+        that epoch, the log is not uploaded in place of its intact backup."""
         self._changed: set[PartitionKey] = set()
         """The partitions that planning has changed in this draft. All others are the same as in the latest backup
         point.
@@ -47,8 +48,8 @@ class Draft:
         return self._changed | self._changed_before
 
     def apply_choices(self, choices: Choices, positions: Mapping[PartitionKey, Position]) -> None:
-        """Marks a partition for a full upload if its replicas had diverged, and its backup may be of a rejected
-        replica.
+        """Marks a partition for a full upload if its replicas had diverged, and the backup may hold the records of a
+        replica that was not the chosen one.
 
         See choices.py.
         """

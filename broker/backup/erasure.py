@@ -2,8 +2,9 @@
 
 Records are deleted by retention, DeleteRecords, compaction, or topic deletion. A deleted record may remain inside a
 range that the backup still needs, or in an unreferenced part of an object. Consolidation also leaves unreferenced
-parts, and the backup does not record what they contained. But records only ever move to newer objects, so it is enough
-to track the newest object that may have held a deleted record.
+parts, and the backup does not record what they contained. So it is not known exactly which objects hold deleted
+records. But records only ever move to newer objects. It is therefore enough to track the newest object that may hold a
+deleted record, and to treat all older objects as suspect too.
 
 Deleted records leave the store within twice the retention window, plus the time of the rewrite: objects are rewritten
 at most once per window, and expire a window later. If the log start offset lies inside a batch, that whole batch stays,
@@ -36,7 +37,8 @@ class Erasure:
         self.erased_ms = 0
         """The start time of the last completed erasure pass."""
         self.cleaned: dict[PartitionKey, int] = {}
-        """The compacted logs that differed from their backups at the last cut, with their clean offsets."""
+        """The compacted logs that differed from their backups when log positions were last collected. Each maps to the
+        offset up to which it has been compacted."""
 
     def is_due(self, now_ms: int, window_ms: int) -> bool:
         return self.deleted_through > 0 and not 0 <= now_ms - self.erased_ms < window_ms

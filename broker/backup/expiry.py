@@ -1,4 +1,4 @@
-"""Deletes the backup points that are older than the retention window, and the objects that only they need.
+"""Deletes the backup points that are older than the retention window, and the objects that no newer point needs.
 
 Normally the expiry is first recorded in the next point, and the objects are deleted afterwards. Writing that point
 proves that this cluster still owns the backup. A full store has no room for new records, so a copy of the latest point
@@ -46,8 +46,10 @@ class Expiry:
         return self._clock.monotonic() >= min(self.due_s, self.extra_due_s)
 
     def _window_start_ms(self) -> int:
-        """Returns the start time of the backup's retention window. Downtime counts only after the node has run for a
-        while, because a clock that is ahead at startup looks like a long downtime.
+        """Returns the start time of the backup's retention window. Older backup points may expire.
+
+        Shortly after startup, the time during which the node was down is not counted. A clock that is ahead at startup
+        looks like a long downtime, and would expire points too early.
         """
         context, running_s = self._context, self._clock.monotonic() - self._started_s
         now_ms = min(context.point_clock.wall_ms(), context.replicas.retention_clock.wall_ms())

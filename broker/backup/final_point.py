@@ -140,8 +140,10 @@ def _has_other_brokers(context: BackupContext, image: MetadataImage) -> bool:
 def _snapshots(
     context: BackupContext, image: MetadataImage, known: Mapping[PartitionKey, PartitionBackup], *, is_repair: bool
 ) -> tuple[dict[PartitionKey, LogSnapshot], dict[PartitionKey, LogSnapshot]]:
-    """Returns two sets of log snapshots for the final point: the logs that no other broker has taken over, and the
-    other logs that have committed records which the backup lacks.
+    """Takes the log snapshots for the backup point that is written at shutdown. Returns two dicts.
+
+    The first has the partitions that no other broker has taken over, each up to its log end. The second has this
+    broker's other partitions, each up to its high watermark, if the backup lacks some of their committed records.
     """
     final, others, node_id = {}, {}, context.config.node_id
     for replica in context.replicas:

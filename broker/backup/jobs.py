@@ -134,8 +134,9 @@ def confirm_store(store: ObjectStore, backup_id: Uuid) -> None:
 
 
 class GuardedJob(NamedTuple, Generic[T]):
-    """A job that checks the store's backup id before and after running another job, because a volume may be mounted or
-    unmounted at any time.
+    """A job that runs another job, and checks before and after it that the store still has the expected backup id.
+
+    The store may be a volume, which can be mounted or unmounted at any time.
     """
 
     backup_id: Uuid
@@ -173,8 +174,10 @@ def is_latest(store: ObjectStore, backup_id: Uuid, number: int) -> bool:
 
 
 def read_latest(store: ObjectStore, known: PointHeader | None) -> PointHeader | None:
-    """Returns the header of the store's latest point, or None if there is none. If the latest point cannot be read,
-    returns `known` if that has the same number, and otherwise raises BackupFormatError.
+    """Returns the header of the store's latest backup point, or None if the store has no points.
+
+    If the latest point is unreadable but has the same number as `known`, returns `known`. Any other unreadable point
+    raises BackupFormatError.
     """
     chain = Chain(store)
     number = max((known and chain.numbers(known.number - 1)) or chain.numbers(), default=0)
@@ -238,10 +241,10 @@ def oldest_after_loss(store: ObjectStore, latest: PointHeader) -> PointHeader | 
 
 
 def compare_with_restored(store: ObjectStore, latest: PointHeader) -> tuple[PointHeader, set[Uuid]] | None:
-    """Finds what has changed since the automatic restore that began the backup's latest generation.
+    """Finds the topics that have changed since the cluster was automatically restored from this backup.
 
-    Returns the restored point, and the ids of the topics that have received records since. Returns None if the
-    generation did not begin with an automatic restore, or the point has expired.
+    Returns the header of the point that was restored, and the ids of the topics that have received records since.
+    Returns None if the last restore was not automatic, or if the restored point has expired.
     """
     chain, number = Chain(store), latest.generation_start - 1
     if number < latest.oldest or not chain.point(number + 1).header.is_automatic_restore:
@@ -252,8 +255,9 @@ def compare_with_restored(store: ObjectStore, latest: PointHeader) -> tuple[Poin
 
 
 def append_point(store: ObjectStore, backup_id: Uuid, number: int, data: bytes) -> None:
-    """Appends an encoded point, after checking the store's id and that the previous point exists. The id alone would
-    not reveal a store that was reset to a snapshot.
+    """Writes an encoded backup point, after checking that the store has the expected id and the previous point.
+
+    The second check detects a store that was rolled back to a snapshot, which still has the same id.
     """
     confirm_store(store, backup_id)
     try:
@@ -278,7 +282,10 @@ def find_oldest(store: ObjectStore, latest: PointHeader, since_ms: int) -> Point
 
 
 def delete_expired(store: ObjectStore, backup_id: Uuid, latest: PointHeader) -> int:
-    """Deletes the objects that only the points before `latest.oldest` need. Returns their number."""
+    """Deletes the objects that belong only to expired backup points, which are the points before `latest.oldest`.
+
+    Returns the number of deleted objects.
+    """
     chain, oldest, first = Chain(store), latest.oldest, latest.generation_start
     state = chain.state(oldest)
     live = state.live_keys() | set(map(point_key, (first, *range(state.header.base, oldest + 1))))
@@ -299,8 +306,10 @@ def _delete(store: ObjectStore, backup_id: Uuid, numbers: range, live: set[str])
 
 
 def expire_in_full_store(store: ObjectStore, backup_id: Uuid, latest: PointHeader, since_ms: int) -> int:
-    """Expires old points in a full store, by writing a copy of the latest point, which needs no data upload. Returns
-    the number of deleted objects.
+    """Expires old backup points when the store is full, and returns the number of deleted objects.
+
+    An expiry must be recorded in a new point. This writes a copy of the latest point for that, because a copy needs no
+    room for new data.
     """
     chain, number = Chain(store), latest.number + 1
     is_only_one_needed = latest.is_complete and latest.time_ms <= since_ms and latest.oldest < latest.number

@@ -22,7 +22,10 @@ from storage.segment import Segment
 
 
 class Piece(NamedTuple):
-    """A byte range of a segment file that holds whole batches, from the previous piece's end up to `end_offset`."""
+    """A byte range of a segment file that holds whole batches.
+
+    Its offsets begin where the previous piece ends, and end at `end_offset`.
+    """
 
     end_offset: int
     file: File
@@ -33,10 +36,10 @@ class Piece(NamedTuple):
 class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
     """A log's offsets and list of segments at a cut, the instant that a backup point captures.
 
-    The list of segments is kept, because later compaction may remove records in favour of records written after the
-    cut. All snapshots of a cut are taken in a single loop iteration, so `of` only copies references. A snapshot is
-    reused for later cuts while all its fields still match the log (position_table.py), so `position` must depend only
-    on these fields.
+    The snapshot keeps its own list of segments. Later compaction may replace those segments, and drop records because
+    newer ones were written after the cut. All snapshots of a cut are taken in a single loop iteration, so `of` only
+    copies references. A snapshot is reused for later cuts while all its fields still match the log (position_table.py),
+    so `position` must depend only on these fields.
     """
 
     replica: Replica
@@ -99,9 +102,8 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def is_valid(self) -> bool:
-        """Whether the snapshot can still be trusted: the log has not been truncated, replaced or stopped since the
-        cut.
-        """
+        """Whether the snapshot is still usable: the log has not been truncated, replaced or stopped since the snapshot
+        was taken."""
         return self.log is self.replica.log and self.log.truncations == self.truncations and not self.replica.is_stopped
 
     def epoch_at(self, offset: int) -> int:
@@ -119,9 +121,11 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
         return max(min(self.log.end_offset_for_epoch(last_epoch).offset, last_offset, end_offset), 0)
 
     def lost_ranges(self, start_offset: int, end_offset: int) -> list[Gap]:
-        """Returns the offset ranges whose records are lost, although the segment files have no damaged bytes there.
+        """Returns the offset ranges whose records are known to be lost, and of which no bytes are left in the segment
+        files.
 
-        The backup must record these as gaps, or it would mistake them for the result of compaction.
+        Reading the files would not reveal these ranges. The backup must still record them as gaps, or it would mistake
+        them for the result of compaction.
         """
         return [
             Gap(max(hole.start_offset, start_offset), min(hole.end_offset, end_offset))

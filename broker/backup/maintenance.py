@@ -15,7 +15,8 @@ from storage.backup.points import POINTS, PartitionKey, Range
 
 REPAIR_BYTES_PER_POINT: Final = 1 << 30
 ERASURE_ROUNDS: Final = 3
-"""How often an erasure tries to rewrite a range. An upload can fail for ordinary reasons, such as a deleted segment."""
+"""How many times the erasure of deleted records tries to upload a range again. An upload can fail for ordinary reasons,
+for example because its segment was deleted."""
 
 logger = logging.getLogger(__name__)
 
@@ -80,7 +81,10 @@ class Maintenance:
         return chosen
 
     def advance(self, draft: Draft, *, has_stale: bool) -> Generator[None, None, bool]:
-        """Records that the planned uploads are done. Returns whether that completes an erasure of deleted records."""
+        """Records that the planned uploads are done.
+
+        Returns True if this completes the erasure of deleted records from the backup.
+        """
         if self._repair is not None and self._repair.advance():
             self._repair = None
         if self._consolidation is not None and self._consolidation.advance():

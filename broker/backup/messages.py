@@ -45,11 +45,11 @@ class Span(msgspec.Struct, frozen=True, array_like=True, gc=False):
     start_offset: int
     end_offset: int
     is_divisible: bool = False
-    """Whether a partial upload of the span is worth keeping, provided that it begins at the span's start offset."""
+    """Whether a partial upload of the span is kept. Only a part that begins at the span's start offset can be kept."""
     needs_all_records: bool = False
     """Whether the upload must be discarded if compaction has removed a record from the span."""
     is_optional: bool = False
-    """Whether the backup has these offsets already."""
+    """Whether the span is being uploaded again, so that the backup has its offsets even if this upload fails."""
     size: int = -1
     """The size in bytes that the span must have, or the upload is discarded; -1 for any size."""
     is_repair: bool = False
@@ -57,8 +57,11 @@ class Span(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Task(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The spans to upload for one partition. Unless `last_offset` is -1, they are uploaded only if the log has
-    `last_epoch` at that offset, which shows that the log continues the backup.
+    """The offset ranges (spans) to upload for one partition.
+
+    `last_offset` and `last_epoch` identify the last record in the partition's backup. The spans are uploaded only if
+    the log has the same leader epoch at that offset, which shows that the log and the backup have not diverged. A
+    `last_offset` of -1 skips this check.
     """
 
     key: PartitionKey
@@ -77,7 +80,7 @@ class Outcome(enum.IntEnum):
 class SpanResult(msgspec.Struct, array_like=True):
     outcome: Outcome = Outcome.UNFINISHED
     ranges: list[Range] = []
-    """Consecutive ranges from the start of the span."""
+    """The offset ranges that were uploaded. They are consecutive, and begin at the start of the span."""
     gaps: list[Gap] = []
 
 
@@ -94,7 +97,7 @@ class Uploaded(msgspec.Struct):
     error: str = ""
     """The reason why the upload ended early. The results until then are valid."""
     problem: str = ""
-    """The reason why a log could not be read. Usually a segment was deleted, and the next cut has no such problem."""
+    """Why a log could not be read. Usually a segment was deleted during the upload, and the next attempt succeeds."""
     is_store_full: bool = False
 
     def raise_error(self, prefix: str = "") -> None:
@@ -115,7 +118,10 @@ class GetMetadataBatch(msgspec.Struct, frozen=True, tag=True):
 
 
 class Poll(msgspec.Struct, frozen=True, tag=True):
-    """Asks for a digest of the broker's log positions. If the cluster is idle, the coordinator then takes no cut."""
+    """Asks a broker for a digest of its log positions.
+
+    If no broker's digest has changed, the cluster is idle, and the coordinator need not collect the positions.
+    """
 
     url: str
     """The coordinator's backup URL, followed by the id of the encryption secret if there is one."""
@@ -163,9 +169,11 @@ class Reply(msgspec.Struct, frozen=True, omit_defaults=True):
     uploaded: Uploaded | None = None
     metadata_batch: tuple[int, int] | None = None
     settings: dict[str, str | None] | None = None
-    """In the reply to `Poll`: the broker's settings that belong to the cluster. None from an earlier release."""
+    """In the reply to `Poll`: those of the broker's settings that apply to the cluster rather than to this one broker.
+    It is None if the broker runs an earlier release."""
     has_only_changes: bool = False
-    """Whether `positions` and `removed` are the changes since `Resume.known_digest`. Earlier releases send all."""
+    """Whether `positions` and `removed` hold only the changes since the report with `Resume.known_digest`. Brokers of
+    earlier releases always send all positions."""
     removed: list[PartitionKey] = []
     choices: Choices = ()
     """The broker's record of which replica was chosen for each partition whose replicas had diverged (choices.py).

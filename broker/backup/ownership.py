@@ -1,8 +1,8 @@
 """Decides whether this cluster owns a backup, and so may continue it.
 
-The cluster id identifies unrelated clusters. The generation (the id of the restore that the data comes from)
-distinguishes a cluster from one that was restored from its backup. A copy of the data directories has the same cluster
-id and generation, so each backup point also names the last metadata record that its writer had. A new record is
+The cluster id distinguishes this cluster from unrelated ones. The generation (the id of the restore that the data comes
+from) distinguishes a cluster from one that was restored from its backup. A copy of the data directories has the same
+cluster id and generation, so each backup point also names the last metadata record that its writer had. A new record is
 committed before each point. A copy made before the point therefore has a different record at that offset, or none.
 
 Retention, a repair or a new disk may have removed that record from a broker's log. So the point's writer also saves the
@@ -49,8 +49,10 @@ class OtherClusterError(FencedError):
 
 
 class UnprovenOwnerError(FencedError):
-    """This cluster cannot prove that it owns the backup, because no reachable broker has the metadata record that the
-    latest point names. A broker that starts later may have it.
+    """This cluster cannot prove that it owns the backup.
+
+    The proof is the metadata record that the latest backup point names, and no reachable broker has that record. A
+    broker that starts later may have it.
     """
 
     def __init__(self, message: str, point: PointHeader) -> None:
@@ -113,8 +115,10 @@ def record_of(point: PointHeader) -> tuple[int, int, int]:
 
 
 async def forget_contradicted_records(context: BackupContext) -> None:
-    """Discards the stored proofs of ownership that the metadata log does not confirm. Runs at each start, because the
-    metadata may have been reset to an older copy.
+    """Discards the saved identities of metadata records that the metadata log does not confirm. These identities serve
+    as proof that this cluster owns the backup.
+
+    This runs at each start, because the metadata may have been reset to an older copy.
     """
     file = context.known_store
     reached = [each for each in file.store.metadata_records if each[0] <= context.image().offset]
@@ -178,10 +182,11 @@ async def _may_take_over(latest: PointHeader, context: BackupContext, brokers: B
 
 
 def adopt(state: BackupState, generation: str) -> BackupState:
-    """Prepares the backup state of another generation (restore) as the basis of this generation's first backup point.
+    """Converts a backup state that was written before a restore, or by another restored cluster, so that this cluster
+    can continue from it. `generation` is the id of this cluster's restore.
 
-    That point must be a full point. Leader epochs are set to -1, so that each leader compares the backed-up ranges with
-    its log.
+    The next backup point must be a full point. All leader epochs are set to -1, which makes each leader compare the
+    backed-up ranges with its log.
     """
     header = replace(
         state.header,

@@ -27,12 +27,13 @@ from storage.backup.points import Gap, PartitionBackup, Range
 _START: Final = attrgetter("start_offset")
 _END: Final = attrgetter("end_offset")
 COMPACTED_SIZE_RATIO: Final = 2
-"""A compacted log is uploaded again once its backup is this many times larger."""
+"""A compacted log is uploaded again as a whole once its backup is this many times larger than the log."""
 
 
 class Plan(NamedTuple):
     target: PartitionBackup
-    """The partition's backup with the offsets that it should reach, but with only the ranges uploaded so far."""
+    """The partition's backup as planned. Its offsets are those that the upload should reach, but its ranges are only
+    those uploaded so far."""
     task: Task | None
     replaces_intact: bool = False
     """Whether the whole log is uploaded again although its existing backup is usable.
@@ -44,9 +45,11 @@ class Plan(NamedTuple):
 class Applied(NamedTuple):
     backup: PartitionBackup
     is_at_cut: bool
-    """Whether the upload has reached the cut. If not, `backup` is only the basis of the next plan."""
+    """Whether the partition is now backed up to the position that the backup point needs. If not, `backup` is an
+    intermediate state, from which the next upload continues."""
     is_log_damaged: bool = False
-    """Whether an upload of the whole log was discarded, because batches that the backup has are damaged in the log."""
+    """Whether an upload of the whole log was discarded because the log is damaged in batches that the existing backup
+    has intact."""
 
 
 def plan(
@@ -84,10 +87,13 @@ def plan(
 
 
 def without_new_remote_segments(old: PartitionBackup | None, position: Position) -> Position:
-    """Returns the position with the tiered end offset of `old`, so that newly tiered records stay in the backup.
+    """Returns `position` with its tiered end offset lowered to that of `old`, the partition's current backup.
 
-    This is needed when a backup point has an outdated list of remote segments, because a restore would not find the new
-    segments. The position is returned unchanged if some of the newly tiered records exist only in tiered storage.
+    Records in tiered storage are normally left out of the backup. The lower offset keeps newly tiered records in it.
+    That is needed when a backup point has an outdated list of remote segments, because a restore would not find the new
+    segments.
+
+    The position is returned unchanged if some newly tiered records are neither on the local disk nor in the backup.
     """
     tiered_end = 0 if old is None else old.tiered_end_offset
     uploaded_end = old.ranges[-1].end_offset if old is not None and old.ranges and not old.needs_upload else 0
@@ -103,7 +109,10 @@ def _whole_log(target: PartitionBackup, position: Position) -> Plan:
 
 
 def _spans_with_gaps(backup: PartitionBackup) -> list[Span]:
-    """Returns spans that upload again each range with a gap. Each span starts at the end of the previous range."""
+    """Returns the spans to upload again, one for each backed-up range that has a gap.
+
+    A span starts where the previous range ends, so it includes a gap just before its range.
+    """
     spans, start = [], backup.ranges[0].start_offset
     for each in backup.ranges if backup.gaps else ():
         if any(gap.start_offset < each.end_offset and start < gap.end_offset for gap in backup.gaps):

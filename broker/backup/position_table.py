@@ -1,4 +1,5 @@
-"""Tracks the log positions of the partitions that a broker leads, as of the last cut for a backup point.
+"""Tracks the log positions of the partitions that a broker leads, as of the last cut (the instant that a backup point
+captures).
 
 At each cut, every log is compared with its previous snapshot, and only a changed log gets a new snapshot and position.
 Logs do not have to report their changes, so no change can be missed.
@@ -106,10 +107,10 @@ class PositionTable:
 def _find_changed(
     replicas: Iterable[tuple[PartitionKey, Replica]], known: Mapping[PartitionKey, LogSnapshot]
 ) -> tuple[int, dict[PartitionKey, LogSnapshot]]:
-    """Returns the number of replicas that this broker reports for a backup point, and snapshots of those that changed.
+    """Finds the logs that have changed since their snapshots in `known` were taken.
 
-    A replica has changed if its log differs from its snapshot in `known`, in any field. The comparison is inlined,
-    because it runs for every idle partition.
+    Returns the number of replicas that this broker reports for a backup point, and a new snapshot of each changed log.
+    A difference in any field is a change. The comparison is inlined, because it runs for every idle partition.
     """
     count, changed = 0, {}
     for key, replica in replicas:

@@ -8,7 +8,8 @@ DAY_S: Final = 86_400
 DAYS_PER_PASS: Final = 7
 DAILY_BYTES_MIN: Final = 64 << 20
 CHECK_BYTES_MAX: Final = 64 << 20
-"""The most bytes that one check may read back, to keep it short. A large backup takes more checks instead."""
+"""The maximum number of bytes that one check of the backup reads back. This keeps each check short: a large backup is
+read over more checks instead."""
 SAVED_BYTES_MAX: Final = 4 << 20
 """The initial read budget, and the most unused bytes that carry over from one check to the next."""
 
@@ -20,8 +21,10 @@ class ReadUsage(NamedTuple):
 
 
 class ReadBudget:
-    """A token bucket for the bytes that backup checks read. A check reads whole objects, so it can overdraw the budget;
-    the next checks then read none.
+    """A token bucket that limits the bytes that backup checks read.
+
+    A check reads whole objects, so it can exceed the budget. The following checks then read no data until the budget
+    has recovered.
     """
 
     def __init__(self, period_s: float) -> None:

@@ -1,7 +1,8 @@
 """Uploads ranges that are already in the backup again, spreading the work over many points. Does no I/O.
 
-Consolidation, erasure and repair each make passes over all partitions. A pass continues where the previous point left
-it, and so reaches the last partition however much there is to do.
+Consolidation, erasure and repair each make passes over all partitions. Each backup point continues a pass where the
+previous point stopped. So a pass eventually reaches the last partition, even if there is always new work in the first
+ones.
 
 In a compacted log, ranges are replaced individually only if the new upload has the same size as the old ranges, which
 shows that compaction has not changed them. Otherwise the whole log is uploaded; planning.py says why.
@@ -36,8 +37,10 @@ class RewritePass:
     def __init__(
         self, keys: Iterable[PartitionKey], choose: ChooseGroups, *, is_required: bool = False, is_repair: bool = False
     ) -> None:
-        """Prepares a pass over the partitions in `keys`. With `is_required`, a compacted log that has changed is
-        uploaded whole, whatever its size.
+        """Prepares a pass that uploads the chosen ranges of the partitions in `keys` again.
+
+        A compacted log that has changed can only be uploaded as a whole. Normally a large one is therefore skipped.
+        With `is_required`, it is uploaded whatever its size.
         """
         self._keys = list(keys)
         self._choose = choose

@@ -57,7 +57,8 @@ from storage.backup.times import dates_order_points
 from storage.remote.errors import StoreError, StoreFullError
 
 QUIET_INTERVALS: Final = 3
-"""For how many backup intervals attempts may fail for ordinary reasons before the status reports a failure."""
+"""The number of backup intervals for which routine failures, such as a leader election, are tolerated. After that, the
+backup's status reports the failure."""
 SLOW_POINT_S: Final = 30.0
 WARNING_INTERVAL_S: Final = 60.0
 CLOCK_SKEW_MS: Final = 60_000
@@ -84,7 +85,7 @@ class BackupService:
         """The error by which this broker found that another cluster owns the backup. While set, it writes no points."""
         self._failure: Verdict | None = None
         self._reported = BackupStatus(reason="no point has been made and checked since the start")
-        """The last status of another coordinator."""
+        """The last status received from the backup coordinator, when that is another broker."""
         self._logged = State.STARTING
         self._has_claimed = False
         self._pending_choices = PendingChoices()
@@ -93,7 +94,8 @@ class BackupService:
         self._proven: Instant | None = None
         """When the latest check that found no damage began. Like `_current`, it survives a change of coordinator."""
         self._deletions: dict[Uuid, float] = {}
-        """When `may_delete` first found each remote segment expired. Its deletion waits for a later cut."""
+        """For each remote segment that is waiting for deletion, the time when `may_delete` first found it expired. The
+        segment is deleted only once the backup is current as of a later time."""
 
     @property
     def status(self) -> BackupStatus:
@@ -138,8 +140,9 @@ class BackupService:
 
     @property
     def age_s(self) -> float:
-        """The seconds since the backup last had all committed records. While that is unknown, the age of this
-        process.
+        """The number of seconds since the backup last had all committed records.
+
+        If that is unknown, this is the time since the process started.
         """
         return (age_ms if (age_ms := self.status.age_ms) >= 0 else self._age_ms(None)) / 1000
 
@@ -151,8 +154,10 @@ class BackupService:
         return self._participant.uploader.uploaded_bytes
 
     def may_change_tiered_storage(self) -> bool:
-        """Whether this cluster may write to and delete from tiered storage. A fenced cluster may not, because it shares
-        its remote segments with the cluster that owns the backup.
+        """Whether this cluster may write to and delete from tiered storage.
+
+        It may not if another cluster has taken over the backup, because both clusters use the same remote segments. Nor
+        may it at startup, until it is known which cluster owns the backup.
         """
         status = self.status
         # While it starts, it is not known yet whose backup this is.
@@ -169,10 +174,11 @@ class BackupService:
         return max(self._context.point_clock.wall_ms(), status.point_ms, status.current_ms + status.age_ms)
 
     def may_delete(self, segment_id: Uuid, time_ms: int) -> bool:
-        """Whether a remote segment whose deletion began at `time_ms` can be deleted, because no backup point needs it.
+        """Whether a remote segment can now be deleted, because no backup point needs it. `time_ms` is when the segment
+        was marked for deletion.
 
-        Clocks may be wrong, so the result also stays False until the backup has caught up with the moment of the first
-        call for this segment.
+        Timestamps alone are not trusted, because clocks may be wrong. So the result also stays False until the backup
+        has all records that were committed before the first call for this segment.
         """
         # In the other states the age may be from the store, and so from a wall clock.
         is_current = self.status.state in (State.OK, State.DAMAGED)
@@ -273,10 +279,11 @@ class BackupService:
         self._proven = _later(self._proven, now.earlier(status.proven_ms, status.proven_age_ms))
 
     async def _is_fence_lifted(self) -> bool:
-        """Whether this fenced cluster may resume its backup.
+        """Whether this cluster may resume its backup, after it has stopped because another cluster seemed to own the
+        backup.
 
-        It may if the operator has ordered a takeover, if the cluster's own store is back, or if a broker now has the
-        missing proof of ownership. Raises FencedError while that proof is still missing.
+        It may in three cases: the operator has ordered a takeover, the cluster's own store is back, or a broker now has
+        the metadata record that proves ownership. Raises FencedError while that record is still missing.
         """
         context, known = self._context, self._context.known_store.store.id
         if isinstance(self._fence, TakenOverError) and self._fence.generation == generation_to_replace(context):
@@ -346,8 +353,10 @@ class BackupService:
         self._logged = status.state
 
     async def _remember_store(self, found: Uuid) -> None:
-        """Records the backup id found in the store, and reports if the store was replaced. The report stays until the
-        former store is back, or its points would have expired.
+        """Records the backup id that was found in the store. A different id than before means that the store was
+        replaced, which is reported.
+
+        The report stays until the former store is back, or until all its backup points would have expired.
         """
         if found == ZERO_UUID:
             return

@@ -1,4 +1,4 @@
-"""Finds out whether a backup in a folder is on the disk of this node's data. `barnabas doctor` reports that."""
+"""Checks whether a backup folder is on the same disk as this node's data. `barnabas doctor` reports it if so."""
 
 from __future__ import annotations
 
@@ -15,7 +15,8 @@ from storage.remote.object_store import ObjectStore
 INTERVAL_S: Final = 3600.0
 """The time between checks of the backup's disk. Mounts rarely change, and each check may start the I/O process."""
 RECHECK_S: Final = 60.0
-"""The time until the next check after a failure or a finding, when the operator may be moving the backup."""
+"""The time until the next check, if the last check failed or found the backup on the data disk. It is short, because
+the operator may be moving the backup."""
 
 
 class SharedDiskMonitor:

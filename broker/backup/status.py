@@ -1,4 +1,7 @@
-"""The status of the backup, which every broker copies from the coordinator, and the rule that gives its state."""
+"""The status of the backup, and the rule that derives its state (such as `ok` or `failing`).
+
+Every broker copies the status from the backup coordinator.
+"""
 
 from __future__ import annotations
 
@@ -30,8 +33,10 @@ class Instant(NamedTuple):
     wall_ms: int
 
     def earlier(self, time_ms: int, age_ms: int = -1) -> Instant | None:
-        """Returns the instant with wall time `time_ms` that lies `age_ms` before this one; None if `time_ms` is -1. By
-        default, the age is the difference of the wall times.
+        """Returns an earlier instant, whose wall time is `time_ms`. Returns None if `time_ms` is -1.
+
+        The result's monotonic time is `age_ms` before this instant's. If `age_ms` is not given, the difference between
+        the two wall times is used.
         """
         age_ms = max(self.wall_ms - time_ms, 0) if age_ms < 0 else age_ms
         return None if time_ms < 0 else Instant(self.monotonic_s - age_ms / 1000, time_ms)
@@ -42,7 +47,7 @@ class CheckResult(msgspec.Struct, frozen=True):
 
     damage: str = ""
     failure: str = ""
-    """Why checks fail even after their retries."""
+    """Why the backup's checks cannot be run, even after retries; empty if they can."""
     damaged_objects: tuple[str, ...] = ()
     damaged_segments: tuple[Uuid, ...] = ()
     """The ids of damaged remote segments. Every check reads these and `damaged_objects` again, so that unrepaired
@@ -69,7 +74,8 @@ class Evidence(NamedTuple):
     stalled_s: float = 0.0
     """How long the current attempt has run, if that is too long; otherwise 0. A store that hangs raises no error."""
     rejected: str = ""
-    """A description of the partitions for which the latest point may hold the records of a rejected replica."""
+    """A description of the partitions whose replicas had diverged, and for which the latest backup point may hold the
+    records of a replica that was not the chosen one."""
 
 
 def judge(evidence: Evidence) -> Verdict:
@@ -101,16 +107,15 @@ class BackupStatus(msgspec.Struct, frozen=True):
     while nothing changes.
     """
     oldest_ms: int = -1
-    """The time of the oldest point that can be restored. It is -1 while the points' times are unreliable, which
-    prevents the deletion of remote segments.
-    """
+    """The time of the oldest backup point that can be restored. It is -1 while the points' timestamps are unreliable,
+    and no remote segment is deleted then."""
     is_owner: bool = False
     """Whether the backup was found to be this cluster's."""
     shares_segments: bool = False
     """Whether another cluster, restored or copied from this one, owns the backup and reads the same remote segments."""
     proven_point: int = 0
-    """The latest point for which a check has found everything that a restore reads; 0 if there is none, or if damage
-    was found since."""
+    """The number of the latest backup point that a check has found fully restorable. It is 0 if there is no such point,
+    or if damage has been found since."""
     proven_ms: int = -1
     """When the latest check that found no damage began."""
     age_ms: int = -1
@@ -123,7 +128,8 @@ class BackupStatus(msgspec.Struct, frozen=True):
     url: str = ""
     """The URL from which `backup_id` was read. Brokers have different URLs while a rolling restart changes it."""
     choices: Choices = ()
-    """For each partition whose replicas had diverged, the choice of replica that the latest backup point reflects."""
+    """For each partition whose replicas had diverged, which replica's records the latest backup point holds (see
+    choices.py)."""
 
     def as_entries(self) -> dict[str, str]:
         """Returns the status as DescribeConfigs shows it."""

@@ -30,8 +30,10 @@ class BackupStore(NamedTuple):
 
     @property
     def description(self) -> str:
-        """The store's URL and the id of its secret, which brokers compare to check that they use the same backup. Older
-        releases expect only the URL here, so they see a mismatch and refuse an encrypted backup.
+        """The store's URL, followed by the id of its encryption secret if there is one. Brokers compare this text to
+        check that they use the same backup.
+
+        Older releases expect only the URL. So for an encrypted backup they see a mismatch, and refuse to take part.
         """
         return str(self.location) + (f"{ENCRYPTED_MARK}{self.secret.id.hex()}" if self.secret else "")
 

@@ -1,7 +1,8 @@
 """Uploads spans of many logs into as few objects as possible.
 
-A thread finds the pieces of the next object and opens their files; the I/O process reads and uploads them. A log that
-retention, compaction or truncation changes meanwhile stays unfinished, and does not hold up the others.
+A span is a range of a partition's offsets. A thread finds the byte ranges for the next object, and opens their segment
+files. The I/O process then reads and uploads them. If retention, compaction or truncation changes a log meanwhile, that
+log's upload stays unfinished, and the other logs continue.
 
 A broker needs a further object for every 2,000 partitions that change within an interval.
 """
@@ -31,18 +32,16 @@ FILES_MAX: Final = 2000
 """The number of segment files after which the uploader starts a new object."""
 SCARCE_FILES_MAX: Final = 32
 RANGES_AT_ONCE: Final = 64
-"""How many ranges the reader thread plans per call. While it runs, each system call of the event loop waits for the
-GIL.
-"""
+"""The maximum number of ranges that the reader thread plans in one call. It is limited because, while that thread runs,
+the event loop has to wait for the GIL after each system call."""
 FIRST_OBJECT_S: Final = 15.0
-"""The target upload time for each object of the first backup point. `barnabas init` watches for progress, and only a
-finished object counts.
-"""
+"""The target upload time for each object of the first backup point. `barnabas init` waits for signs of progress, and it
+sees progress only when an object is finished."""
 BACKLOG_BYTES: Final = 1 << 30
-"""The number of bytes after which an upload stops early, for spans that may be uploaded in part.
+"""The number of bytes after which an upload stops early, if its spans may be uploaded in part.
 
-The coordinator keeps the progress and continues with fresh log positions, so a failure during a long first backup loses
-little.
+The coordinator keeps what was uploaded, and continues with fresh log positions. So little work is lost if a long first
+backup fails.
 """
 
 
@@ -147,7 +146,10 @@ def _add_result(planned: _PlannedRange, key: str, uploaded: UploadedRange) -> No
 
 
 def _objects(ranges: Iterator[_PlannedRange], choose_bytes: Callable[[], int]) -> Iterator[list[_PlannedRange]]:
-    """Groups the ranges into objects, and yields each object's ranges. An empty list only marks a chance to pause."""
+    """Groups the ranges into objects, and yields the ranges of each object.
+
+    It also yields empty lists in between, so that the caller can pause.
+    """
     planned: list[_PlannedRange] = []
     size = files = 0
     for each in ranges:

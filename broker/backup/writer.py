@@ -7,10 +7,10 @@ store comes back. A store that was reset to a snapshot keeps its id, so the writ
 exists.
 
 Timestamps of points ignore a jump of the wall clock for up to five minutes, and ages are measured by the monotonic
-clock. If the clock is wrong for longer, or is wrong when the broker starts, points get wrong timestamps. For `--at` and
-for expiry, such points count as made when the clock was corrected. If the brokers' clocks disagree, the clock of the
-broker that wrote the newest point is trusted. Time during which the broker was down counts towards expiry only after it
-has run for an hour.
+clock. If the clock is wrong for longer, or is wrong when the broker starts, points get wrong timestamps. A restore with
+`--at`, and expiry, treat such points as if they had been made when the clock was corrected. If the brokers' clocks
+disagree, the clock of the broker that wrote the newest point is trusted. Time during which the broker was down counts
+towards expiry only after it has run for an hour.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ class PointWriter:
         self.erasure = Erasure()
         self.backup_id = ZERO_UUID
         self.found_id: Uuid | None = None
-        """The id in the store at the last `sync`, also if the backup there is not this cluster's."""
+        """The backup id that the last `sync` found in the store, even if that backup belongs to another cluster."""
         self.oldest_ms = -1
         self.is_owner = False
         """Whether a `sync` has found the backup to be this cluster's. It stays True if another cluster takes the backup
@@ -79,11 +79,13 @@ class PointWriter:
         """When `latest` was last known to be the store's latest point."""
         self._digest = MetadataDigest(self._executor)
         self._replaced: PointHeader | None = None
-        """The last point written by the restored cluster from which this cluster is taking the backup back."""
+        """While this cluster takes its backup back from a restored cluster: the last backup point that the restored
+        cluster wrote."""
         self._is_prepared = False
         self.on_loss: Callable[[str], None] = lambda problem: None
         self._jumps: int | None = None
-        """The clock's count of jumps when `latest` was written; None if another writer wrote that point."""
+        """How many times the wall clock had jumped when this writer wrote `latest`. It is None if another writer wrote
+        that point."""
         self._highest_epoch = TopicsImage(), 0
 
     @property
@@ -101,8 +103,11 @@ class PointWriter:
 
     @property
     def is_in_sync(self) -> bool:
-        """Whether `latest` was recently confirmed to be the store's latest point. Otherwise a conditional write cannot
-        detect another writer: that writer's point with the next number may already have expired and been deleted.
+        """Whether `latest` was recently confirmed to be the store's latest point.
+
+        A point may be written only while this is true. Normally the conditional write fails if another writer has taken
+        the next point number. But after a long time, that writer's point may have expired and been deleted, so the
+        write would succeed.
         """
         return self._clock.monotonic() - self._in_sync_s < self._context.expiry_period_s
 
@@ -188,7 +193,10 @@ class PointWriter:
         return self.latest is not None and self.latest.header.settings == self._list_settings(image, polled)
 
     def _list_settings(self, image: MetadataImage, polled: Sequence[BrokerSettings]) -> tuple[BrokerSettings, ...]:
-        """Returns the settings of each registered broker. A broker that is down keeps those that it last reported."""
+        """Returns the settings of each registered broker.
+
+        For a broker that is down, these are the settings that it last reported.
+        """
         earlier = () if self.latest is None else self.latest.header.settings
         own = BrokerSettings(self._context.config.node_id, self._context.report_settings())
         known = {each.id: each for each in (*earlier, *polled, own)}
@@ -197,7 +205,10 @@ class PointWriter:
     async def note_deletions(
         self, partitions: Mapping[PartitionKey, PartitionBackup], only: Collection[PartitionKey] | None = None
     ) -> None:
-        """Records which objects hold newly deleted records. Must be called at each cut, even if no point follows."""
+        """Records which backup objects hold newly deleted records.
+
+        Must be called each time that log positions are collected, even if no backup point is written.
+        """
         known = {} if self.latest is None else self.latest.partitions
         steps = self.erasure.note_deletions(known, partitions, self.draft.positions, self.next_number, only)
         await in_slices(steps, self._clock)

@@ -2,14 +2,15 @@
 
 Start with `runtime/shard.py`.
 
-`runtime/` runs a shard for each partition that this broker leads. A request reads the shard's state and returns
-records, a reply and timers. The records are appended and then replayed into the state. The reply is sent when the high
-watermark covers everything that it depends on. Sessions, timers and waiting joins are soft state: they are kept only in
-memory, and are lost with leadership. When a broker loses leadership, it first fails all pending replies, so no offset
-commit is acknowledged and then truncated.
+A shard is the state machine of one partition of an internal topic, such as `__consumer_offsets`. `runtime/` runs a
+shard for each such partition that this broker leads. A request reads the shard's state and returns records, a reply and
+timers. The records are appended and then replayed into the state. The reply is sent when the high watermark has passed
+all records that the reply depends on. Sessions, timers and waiting joins are soft state: they are kept only in memory,
+and are lost with leadership. When a broker loses leadership, it first fails all pending replies, so no offset commit is
+acknowledged and then truncated.
 
 A coordinator in a network partition does not hear of its successor. Its writes are never committed, but it could return
-stale offsets, and a transaction would then process records twice. So it returns stable offsets (`require_stable`) only
-if all in-sync replicas have just fetched, or else after the active controller has committed a record
-(`broker/cluster/metadata_freshness.py`).
+stale offsets, and a transaction would then process records twice. So before it returns stable offsets
+(`require_stable`), it confirms that it is still the leader. Either all in-sync replicas must have just fetched, or the
+active controller must commit a record (`broker/cluster/metadata_freshness.py`).
 """

@@ -1,4 +1,5 @@
-"""BarnabasBackup (the private API) on a broker's listener: passes each call to the component that its tag names.
+"""BarnabasBackup (the private API) on a broker's listener. Each call has a tag, which selects the component that
+handles it.
 
 Every call needs ClusterAction, except for the one that reads time series.
 """

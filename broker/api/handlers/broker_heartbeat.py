@@ -1,7 +1,7 @@
 """BrokerHeartbeat (API key 63), versions 0-2, on a controller listener: keeps a broker's session alive (KIP-631).
 
-The connection is then watched, because its loss may mean that the broker has died. Counterpart:
-ControllerApis.handleBrokerHeartBeatRequest.
+The controller also watches the connection that the heartbeat came on, because a closed connection may mean that the
+broker has died. Counterpart: ControllerApis.handleBrokerHeartBeatRequest.
 """
 
 from __future__ import annotations

@@ -30,7 +30,10 @@ TopicResult = TypeVar(
 def split_committable(
     topics: Sequence[Topic], context: RequestContext, *, by_id: bool
 ) -> tuple[list[Topic], list[tuple[Topic, ErrorCode]]]:
-    """Returns the topics whose offsets may be committed, with both name and id filled in, and errors for the rest."""
+    """Splits the topics of an offset commit into accepted and rejected ones.
+
+    Returns the accepted topics, with both name and id filled in, and the rejected topics, each with its error code.
+    """
     image = context.node.metadata.image.topics
     hidden: Container[str] = ()
     if context.node.authorizer is not None:

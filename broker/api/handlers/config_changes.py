@@ -30,7 +30,7 @@ from protocol.messages.alter_configs import AlterConfigsRequest, AlterConfigsRes
 from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse
 
 RESOURCES_AT_ONCE: Final = 100
-"""The number of resources checked between clock reads."""
+"""The number of resources that are validated before the handler checks whether it should yield to the event loop."""
 
 
 BrokerChange: TypeAlias = AlterConfigsRequest.AlterConfigsResource | IncrementalAlterConfigsRequest.AlterConfigsResource
@@ -54,9 +54,9 @@ def alter(
 ) -> HandlerResult:
     """Forwards the changes that must be stored to the controller, and returns a result for every resource.
 
-    `handle_locally` validates a resource or raises ApiError, and returns whether the controller can be skipped. Broker
-    resources are authorized first, because validation opens the files named in the settings, and its errors reveal
-    information about those files.
+    `handle_locally` validates a resource or raises ApiError. It returns True if the change is complete and need not be
+    sent to the controller. Broker resources are authorized first, because validation opens the files named in the
+    settings, and its errors reveal information about those files.
     """
 
     def handle(resource: Any) -> bool:
@@ -135,7 +135,11 @@ async def _alter_slowly(
 def _split_resources(
     resources: Sequence[R], handle_locally: Callable[[R], bool]
 ) -> Generator[None, None, tuple[dict[int, ApiError | None], list[R]]]:
-    """Splits resources into those finished locally (their errors by request index) and those for the controller."""
+    """Runs `handle_locally` on each resource, and splits the resources by the outcome.
+
+    Returns a dict and a list. The dict has the resources that are finished: it maps the index in the request to an
+    error, or to None for success. The list has the resources that must go to the controller.
+    """
     counts = Counter((resource.resource_type, resource.resource_name) for resource in resources)
     finished: dict[int, ApiError | None] = {}
     others: list[R] = []
@@ -191,7 +195,7 @@ def check_own_id(name: str, context: AnyContext) -> None:
 
 
 def stored_settings(name: str, context: RequestContext) -> dict[str, str]:
-    """Returns the dynamic settings stored for broker `name`, without those that this node cannot use.
+    """Returns the dynamic settings that are stored for broker `name`, leaving out settings that this node cannot use.
 
     An empty name selects the cluster default.
     """

@@ -39,8 +39,8 @@ async def _create_unless_revoked(
     """Creates a delegation token, but withholds it if the sender's credential has been revoked meanwhile.
 
     The controller may create the token just after it has removed the user's other tokens, and the client must not get
-    its HMAC then. So this waits until the new token is in this node's metadata, which by then includes any earlier
-    revocation. After a revocation, the connection is closed without a response.
+    its HMAC then. So this function waits until the new token appears in this node's metadata. By then, the metadata
+    also shows any earlier revocation. After a revocation, the connection is closed without a response.
     """
     response = await context.ask_controller(request)
     clock = context.node.clock

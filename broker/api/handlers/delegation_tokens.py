@@ -1,8 +1,9 @@
 """Authorization and error responses shared by the delegation token APIs.
 
-Unauthenticated clients, and clients that authenticated with a token, may not use these APIs (KIP-48). For a forwarded
-request, the active controller repeats the token check and authorizes creating tokens for other users; it knows nothing
-about the client's connection. Counterpart: allowTokenRequests of KafkaApis and ControllerApis.
+Unauthenticated clients, and clients that authenticated with a token, may not use these APIs (KIP-48). The active
+controller knows nothing about the client connection behind a forwarded request. It only checks again that the client
+did not authenticate with a token, and authorizes creating tokens for other users. Counterpart: allowTokenRequests of
+KafkaApis and ControllerApis.
 """
 
 from __future__ import annotations
@@ -35,7 +36,10 @@ def may_ask(context: AnyContext) -> bool:
 
 
 def refusal(request: TokenRequest, version: int, origin: Origin, authorizer: Authorizer | None) -> Message | None:
-    """Returns the error response if the request must not reach the active controller, otherwise None."""
+    """Checks whether the sender may make a delegation token request.
+
+    Returns the error response if not, or None if the request may go on to the active controller.
+    """
     if origin.is_by_token:
         return not_allowed(request, version, origin)
     if not isinstance(request, CreateDelegationTokenRequest):

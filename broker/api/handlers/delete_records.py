@@ -88,8 +88,9 @@ def _replica(topic: str, partition: int, context: RequestContext) -> Replica:
 
 
 def _delete_when_idle(deletion: _Deletion, offset: int) -> asyncio.Future[None] | None:
-    """Advances the partition's log start offset as soon as its log is idle. Returns None if that is done already, or a
-    future if a write to a slow disk has to finish first.
+    """Advances the partition's log start offset as soon as no write to the log is in progress.
+
+    Returns None if the offset was advanced at once. Returns a future if a write to a slow disk has to finish first.
     """
     if not deletion.replica.is_writing:
         _delete(deletion, offset)

@@ -1,4 +1,5 @@
-"""Tells harmless authorization failures of Metadata and FindCoordinator from those that keep a client from working.
+"""Decides whether an authorization failure of Metadata or FindCoordinator is harmless, or keeps the client from
+working.
 
 Client libraries repeat these lookups automatically, for example for a topic that the application used only once, or for
 the group of a consumer that never joins or commits. So repeated denials alone do not show that the application is
@@ -20,7 +21,7 @@ def assess_denied_lookup(context: RequestContext, resource: ResourceType, names:
     """Marks the denials of a Metadata or FindCoordinator lookup as harmless if the client otherwise works.
 
     A client counts as working if its connection produces or fetches records. The authorizer has already recorded the
-    denials. If there are very many names, it records only the first ones in sorted order.
+    denials. If there are very many names, the authorizer records only the first ones in sorted order.
     """
     if not context.connection.uses_records:
         context.connection.watch_for_records()

@@ -66,8 +66,10 @@ async def _handle_slowly(request: DescribeConfigsRequest, context: AnyContext) -
 
 
 async def _handle_tiered_partitions(request: DescribeConfigsRequest, context: AnyContext) -> EncodedResponse:
-    """Returns the tiering status of this broker's partitions, as one result for each slice of the replicas. If the
-    request is refused or is not about this broker, the response has only the ordinary result.
+    """Describes the tiered storage status of this broker's partitions. The partitions are processed in slices, and each
+    slice adds one result to the response.
+
+    No status is added if the request is denied or is about another resource than this broker.
     """
     [resource], tier = request.resources, _remote_tier(context)
     assert tier is not None and isinstance(context.node, NodeServices)
@@ -146,8 +148,8 @@ def _describe_public(status: Status[Any], request: DescribeConfigsRequest, conte
 def _is_allowed_alone(resource: Resource, status: Status[Any] | None, context: AnyContext) -> bool:
     """Whether the sender may read the requested node status without the DescribeConfigs permission.
 
-    That is the case if the status is the request's only key, it needs only Describe on the cluster, and the sender has
-    that permission.
+    Three conditions must hold: the request names no other key, this status requires only Describe on the cluster, and
+    the sender has that permission.
     """
     if status is None or status.access is not Access.DESCRIBE or not _is_one_broker(resource):
         return False

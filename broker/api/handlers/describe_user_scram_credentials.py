@@ -44,7 +44,10 @@ def handle(request: DescribeUserScramCredentialsRequest, context: RequestContext
 
 
 def _first_of(name: str, credentials: Credentials) -> int:
-    """Returns the first SCRAM mechanism for which the user has a credential. It serves to list each user only once."""
+    """Returns the first SCRAM mechanism for which the user has a credential.
+
+    A user with several credentials is listed only under this mechanism, and so only once.
+    """
     return next((mechanism for mechanism in _MECHANISMS if (mechanism, name) in credentials), 0)
 
 

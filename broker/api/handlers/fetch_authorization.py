@@ -19,8 +19,10 @@ _WAY_OF_READING: Final = attrgetter(
 
 
 def identify_reader(session: FetchSession, params: FetchParams, context: RequestContext) -> None:
-    """Makes a fetch session's idle partitions active again if the sender, the ACLs or the fetch parameters have
-    changed. This is why each fetch needs to authorize only the active partitions.
+    """Makes a fetch session read all its partitions again if the sender, the ACLs or the fetch parameters have changed.
+
+    A fetch normally skips the session's idle partitions, and authorizes only the others. After such a change, the idle
+    partitions must be checked again too.
     """
     authorizer = context.node.authorizer
     connection = context.connection

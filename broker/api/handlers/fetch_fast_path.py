@@ -48,9 +48,8 @@ _ASKED: Final = attrgetter(
 """Converts a session's partition to the `Asked` tuple of the fast path."""
 
 Read = Callable[[FetchContext, FetchParams, RequestContext, bool], HandlerResult]
-"""The function that continues a fetch on the general path, starting with the read. Its last argument is False after the
-fetch has waited.
-"""
+"""A function that continues a fetch on the general path, starting with the read. Its last argument says whether the
+fetch may still wait for data, and is False if it has already waited."""
 
 
 def try_fetch(handle: Handle, read: Read, frame: Frame, context: RequestContext) -> Result:
@@ -114,7 +113,10 @@ def try_fetch(handle: Handle, read: Read, frame: Frame, context: RequestContext)
 
 
 def _is_authorized(authorizer: Authorizer, session: FetchSession, params: FetchParams, context: RequestContext) -> bool:
-    """Whether the authorizer's cached grants allow the fetch. If so, their use is recorded."""
+    """Whether the authorizer's cache of allowed operations covers the whole fetch.
+
+    If it does, the use of those permissions is recorded.
+    """
     if params.replica_id >= 0:
         operation, resource, names = Operation.CLUSTER_ACTION, ResourceType.CLUSTER, {CLUSTER_NAME}
     else:

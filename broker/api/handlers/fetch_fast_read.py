@@ -90,8 +90,11 @@ def read_partitions(
 def _read_older(
     log: Log, offset: int, max_bytes: int, end_offset: int, is_committed: bool
 ) -> tuple[File, int, int, Buffer | None] | None:
-    """Reads from any segment without waiting for the disk, with the same result as `Log.read_recent`. This keeps a
-    fetch on the fast path when one of its partitions lags.
+    """Reads batches from any segment of a log, not only from the newest, and returns them in the format of
+    `Log.read_recent`.
+
+    This keeps a fetch on the fast path when the consumer lags in a partition. Returns None if the read needs the
+    general path, for example because it would wait for the disk.
     """
     try:
         found = log.read(offset, max_bytes, max_offset=end_offset, min_one_batch=False, wait=False)

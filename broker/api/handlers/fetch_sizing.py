@@ -12,8 +12,10 @@ from protocol.errors import ErrorCode
 
 
 def limit_to_link(max_bytes: int, min_bytes: int, context: RequestContext) -> int:
-    """Returns `max_bytes`, lowered to the limit of the consumer's network link if it has one. The link's limit is never
-    below twice `min_bytes`, so that a response of whole batches can still hold at least `min_bytes`.
+    """Returns `max_bytes`, lowered to the response size limit of the consumer's connection, if the connection has one.
+
+    The limit that is applied is at least twice `min_bytes`. A response holds only whole batches, so it needs that room
+    to reach `min_bytes`.
     """
     connection = context.connection
     if connection.is_near or not context.node.config.barnabas_fetch_link_sizing_enable:
@@ -36,8 +38,9 @@ def limit_to_link(max_bytes: int, min_bytes: int, context: RequestContext) -> in
 class RoundRobinFetchContext(FetchContext):
     """A context for sessionless fetches that reads the longest-waiting partitions first, as a session does.
 
-    A consumer without a session may always list its partitions in the same order, because it expects room for all of
-    them. The response keeps the order of the request.
+    A consumer without a session may always list its partitions in the same order, because it expects the response to
+    have room for all of them. If responses are limited in size, the last partitions would then never be read. The
+    response still lists the partitions in the order of the request.
     """
 
     __slots__ = ("_limit", "_whole")

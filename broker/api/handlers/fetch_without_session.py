@@ -31,9 +31,8 @@ if TYPE_CHECKING:
 
 
 IDLE_FROM: Final = 8
-"""The minimum number of partitions in a request for idle partitions to be tracked. With fewer, reading them each time
-is cheaper.
-"""
+"""The minimum number of partitions that a fetch must have before the responses for its idle partitions are cached. With
+fewer partitions, it is cheaper to read all of them every time."""
 PARTITIONS_MAX: Final = 10_000
 """The most partitions in a request on this fast path. A larger request would block the event loop, so the general path
 reads it in slices.
@@ -93,7 +92,10 @@ def fetch_without_session(
 
 
 def _find_idle_responses(params: FetchParams, context: RequestContext) -> IdleResponses | None:
-    """Returns the connection's cached responses for idle partitions, or None while an earlier fetch uses them."""
+    """Returns the connection's cache of responses for idle partitions.
+
+    Returns None if an earlier fetch on the connection is still using the cache.
+    """
     idle = context.connection.fetch_state
     if isinstance(idle, IdleResponses):
         if idle.waiting is not None:
@@ -108,9 +110,11 @@ def _find_idle_responses(params: FetchParams, context: RequestContext) -> IdleRe
 def _read(
     idle: IdleResponses | None, asked: list[Asked], params: FetchParams, context: RequestContext
 ) -> _ReadResult | None:
-    """Reads the partitions that are not idle, or returns None if the general path is needed. It also returns None if
-    more than `READ_AT_ONCE` partitions need reading. The first `READ_AT_ONCE` are still checked for being idle, so that
-    a later request may fit the fast path.
+    """Reads the requested partitions, except for idle ones, whose responses come from the cache `idle`. Returns None if
+    the fetch needs the general path.
+
+    One reason for None is that more than `READ_AT_ONCE` partitions need reading. Even then, the first `READ_AT_ONCE`
+    are read and the idle ones among them are cached, so that a later request may fit the fast path.
     """
     if idle is None:
         read = read_partitions(asked, params, context) if len(asked) <= READ_AT_ONCE else None
@@ -161,7 +165,8 @@ def _respond(idle: IdleResponses | None, result: _ReadResult, params: FetchParam
 def _available_bytes(params: FetchParams, replica: Replica, requested: Asked) -> int:
     """Returns how many bytes a waiting fetch could now read from a partition.
 
-    Returns `min_bytes`, which ends the wait, if any record is enough or the size cannot be determined.
+    In two cases the result is simply `min_bytes`, which ends the wait: if there is a new record and `min_bytes` is at
+    most 1, or if the size cannot be determined.
     """
     _, _, offset, _, partition_max, _ = requested
     log = replica.log

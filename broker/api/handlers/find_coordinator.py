@@ -34,7 +34,7 @@ SHARE: Final = 2
 BATCH_VERSION: Final = 4
 SHARE_VERSION: Final = 6
 KEYS_AT_ONCE: Final = 100
-"""The number of keys looked up between clock reads."""
+"""The number of keys that are looked up before the handler checks whether it should yield to the event loop."""
 
 _RESOURCES: Final = {GROUP: ResourceType.GROUP, TRANSACTION: ResourceType.TRANSACTIONAL_ID}
 _TOPICS: Final = {GROUP: GROUP_METADATA_TOPIC, TRANSACTION: TRANSACTION_STATE_TOPIC, SHARE: SHARE_STATE_TOPIC}
@@ -97,7 +97,10 @@ def _denied_keys(key_type: int, keys: list[str], context: RequestContext) -> fro
 
 
 def _share_key(text: str) -> str | None:
-    """Returns the canonical form of the key, for hashing."""
+    """Returns the canonical form of a share partition key, which is hashed to find its coordinator.
+
+    Returns None if the key is malformed.
+    """
     try:
         return str(SharePartitionKey.parse(text))
     except ValueError:

@@ -36,7 +36,10 @@ def describe_visible_groups(
     new_group: Callable[..., G],
     response_of: Callable[[list[G]], Message],
 ) -> HandlerResult:
-    """Describes the groups for which the sender may describe both the group and its topics."""
+    """Handles a request that describes groups.
+
+    A group is described only if the sender has Describe permission on the group and on all its topics.
+    """
     refused = context.refused(Operation.DESCRIBE, ResourceType.GROUP, request.group_ids, str)
     allowed = [group_id for group_id in request.group_ids if group_id not in refused]
 

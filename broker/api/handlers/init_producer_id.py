@@ -64,9 +64,9 @@ async def _begin_first(
 ) -> ResultOrFuture[InitProducerIdResponse]:
     """Initializes a transactional producer, after waiting for `__transaction_state` and for a block of producer ids.
 
-    The topic may be so new that only another broker knows it yet. A timeout while waiting for producer ids is ignored,
-    because most transactional ids already have one. The coordinator returns an error if it needs a new id and none is
-    available.
+    The topic may be so new that this broker's metadata does not have it yet. If the wait for producer ids times out,
+    the request continues anyway, because most transactional ids already have a producer id. If the coordinator does
+    need a new id and none is available, it returns an error.
     """
     await context.node.auto_topics.until_served([TRANSACTION_STATE_TOPIC], is_known_elsewhere=True)
     try:

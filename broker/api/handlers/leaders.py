@@ -38,8 +38,9 @@ class Leaders:
         return registration.leader, registration.leader_epoch
 
     def endpoints(self) -> Iterator[tuple[int, Endpoint, str | None]]:
-        """Yields the broker id, the endpoint on the client's listener and the rack of each leader that `of` has
-        returned.
+        """Yields (broker id, endpoint, rack) for each leader that was looked up with the method `of`.
+
+        The endpoint is the one for the client's listener.
         """
         if self._named is None:
             return

@@ -38,7 +38,10 @@ _OPERATIONS: Final = {
 
 
 def find_only_status(keys: Sequence[str] | None) -> Status[Any] | None:
-    """Returns the status that a request names as its only key."""
+    """Returns the node status that a DescribeConfigs request asks for, if that is the request's only key.
+
+    Otherwise returns None.
+    """
     return _BY_KEY.get(keys[0]) if keys is not None and len(keys) == 1 else None
 
 
@@ -49,8 +52,8 @@ def has_access(access: Access, context: AnyContext) -> bool:
 def describe_statuses(keys: Sequence[str] | None, context: AnyContext) -> list[Config]:
     """Returns the DescribeConfigs entries of the node statuses that `keys` select. Raises ApiError.
 
-    The caller must have authorized the request: by DescribeConfigs on the cluster or, if a status is the only key, by
-    the weaker permission that this status needs.
+    The caller must already have authorized the request. That normally takes DescribeConfigs on the cluster. If the
+    request's only key is a status, the permission that this status requires is enough.
     """
     describe = partial(describe_status, context=context, reads_all_kinds=ALL_KINDS_KEY in (keys or ()))
     entries: dict[str, Config] = {}
@@ -101,8 +104,9 @@ def _require_access(status: Status[Any], context: AnyContext) -> None:
 
 
 def build_entry(status: Status[Any], key: str, value: Any) -> Config:
-    """Encodes a status value as a read-only DescribeConfigs entry, which any Kafka client can read. A value that is too
-    long is cut, or raises ApiError, depending on `status.overflow`.
+    """Encodes a status value as a read-only DescribeConfigs entry, which any Kafka client can read.
+
+    If the value is too long, `status.overflow` decides whether it is truncated or ApiError is raised.
     """
     data = value.encode(errors="backslashreplace") if isinstance(value, str) else to_json(value)
     if len(data) > STRING_BYTES_MAX:

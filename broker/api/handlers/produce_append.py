@@ -79,10 +79,11 @@ class PartitionAppend:
         self.leader_epoch = NO_EPOCH
         """The leader epoch of the append, if the response is delayed."""
         self.guard: VerificationGuard | None = None
-        """Proves to the log that the coordinator has the partition in the transaction."""
+        """A token that shows the log that the transaction coordinator has confirmed this partition as part of the
+        transaction."""
         self.wait_queue: OffsetQueue | None = None
         self.wait_offset = 0
-        """The offset that the response waits for in `wait_queue`, if that is set."""
+        """The offset that must be reached before the response is sent. It applies only if `wait_queue` is set."""
 
     @property
     def is_transactional(self) -> bool:
@@ -91,7 +92,10 @@ class PartitionAppend:
     # Checking.
 
     def check(self, now_ms: int, allow_zstd: bool) -> bool:
-        """Validates the records on the event loop. Returns False if that is too slow and `check_fully` is needed."""
+        """Validates the records on the event loop.
+
+        Returns False if that would take too long, in which case the caller must run `check_fully` on another thread.
+        """
         records, rules = self.records, self.replica.settings.rules_on_loop
         try:
             self.batch = prepare_append(records, rules, now_ms=now_ms, allow_zstd=allow_zstd)

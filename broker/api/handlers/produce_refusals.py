@@ -1,5 +1,6 @@
-"""Records oversized and invalid batches in the table of refusals. An oversized batch is left out if its producer can
-split it and try again.
+"""Records oversized and invalid batches in the node's table of refused requests, which is used for diagnostics.
+
+An oversized batch is not recorded if its producer can split it and try again.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """PushTelemetry (API key 72), version 0: the metrics of a client, for this broker's metrics endpoint (KIP-714).
 
-They are decompressed and parsed on a thread. `telemetry.max.bytes` limits both sizes. Counterpart:
-ClientMetricsManager.processPushTelemetryRequest.
+The metrics are decompressed and parsed on a thread. `telemetry.max.bytes` limits their compressed and their
+decompressed size. Counterpart: ClientMetricsManager.processPushTelemetryRequest.
 """
 
 from __future__ import annotations
@@ -18,7 +18,8 @@ from protocol.messages.push_telemetry import PushTelemetryRequest, PushTelemetry
 from protocol.records.compression import DecompressionLimitError, decompress
 
 LANE: Final = "telemetry"
-"""The executor lane that parses client metrics. It is separate, so that client metrics delay only each other."""
+"""The name of the executor queue in which client metrics are parsed. They have their own queue, so that they cannot
+delay other work."""
 _LABELS: Final = ("client_id", "client_instance_id", "client_software_name", "client_software_version")
 
 

@@ -1,5 +1,7 @@
-"""Handles the private API's call `ReadSeries`, which returns time series. The sender needs Describe on each topic and
-group, and on the cluster for the node's own series.
+"""Handles the private API's call `ReadSeries`, which returns time series.
+
+The sender needs Describe permission on each topic and group whose series it reads. For the node's own series, it needs
+Describe on the cluster.
 """
 
 from __future__ import annotations

@@ -60,7 +60,10 @@ def _check(request: ShareFetchRequest) -> None:
 
 
 def _refuse_after_wait(max_wait_ms: int) -> Deferred[ShareFetchResponse]:
-    """Responds with SHARE_SESSION_LIMIT_REACHED after `max_wait_ms`, because members retry that error immediately."""
+    """Responds with SHARE_SESSION_LIMIT_REACHED, but only after `max_wait_ms`.
+
+    Members retry this error immediately, so without the delay they would retry in a tight loop.
+    """
     response: Deferred[ShareFetchResponse] = Deferred()
     refusal = ShareFetchResponse(error_code=ErrorCode.SHARE_SESSION_LIMIT_REACHED)
     timer = asyncio.get_running_loop().call_later(max(max_wait_ms, 0) / 1000, response.give, refusal)

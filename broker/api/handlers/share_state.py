@@ -1,7 +1,7 @@
 """InitializeShareGroupState, ReadShareGroupState, WriteShareGroupState, DeleteShareGroupState and
 ReadShareGroupStateSummary (API keys 83 to 87): other brokers call the share coordinator (KIP-932).
 
-A request without a group id, or with a topic without partitions, gets a response without results, as from Kafka.
+As in Kafka, the response is empty if the request has no group id, or lists a topic that has no partitions.
 """
 
 from __future__ import annotations

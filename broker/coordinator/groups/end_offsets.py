@@ -1,4 +1,4 @@
-"""Asks the leaders of partitions for the start and the end of their logs, such as for the lag of a share group.
+"""Looks up the start and end offsets of partitions at their leaders, for example to compute a share group's lag.
 
 Counterpart: NetworkPartitionMetadataClient.
 """
@@ -56,7 +56,10 @@ class EndOffsets:
         return found
 
     def find_local_logs(self, name: str, numbers: Iterable[int]) -> dict[int, Log]:
-        """Returns the logs of those given partitions of a topic that this broker leads, by partition number."""
+        """Returns the logs of a topic's partitions, by partition number.
+
+        Only the partitions in `numbers` that this broker leads are included.
+        """
         topic, replicas = self._image().topics.by_name.get(name), self._replicas.by_name
         partitions = {} if topic is None else topic.partitions
         return {
@@ -68,7 +71,10 @@ class EndOffsets:
         }
 
     def find_empty(self, partitions: Iterable[TopicPartition]) -> asyncio.Future[dict[TopicPartition, int]]:
-        """Returns a future with the start offset of each given partition that is known to be empty."""
+        """Finds out which of the partitions are empty.
+
+        The future's result maps each partition that is known to be empty to its start offset.
+        """
         task = asyncio.create_task(self._find_empty(partitions))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)

@@ -1,9 +1,9 @@
 """Expires offsets, and deletes groups that have neither members nor offsets.
 
-Only unused offsets expire: all offsets of a group that has been empty for the retention time; in a stable consumer
-group, those of topics without subscribers; in a group that has only offsets, each by its own age. None expires
-during a rebalance (KAFKA-13636) or while a transaction is pending. All relevant timestamps are in the log, so
-retention is unaffected by a failover or restart.
+Only unused offsets expire. If a group has been empty for the retention time, all its offsets expire. In a stable
+consumer group, only the offsets of topics without subscribers can expire. In a group that has never had members, each
+offset expires by its own age. No offset expires during a rebalance (KAFKA-13636) or while a transaction is pending. All
+relevant timestamps are in the log, so retention is unaffected by a failover or restart.
 
 Counterparts: OffsetMetadataManager.cleanupExpiredOffsets, OffsetExpirationCondition; KIP-211.
 
@@ -77,7 +77,10 @@ class OffsetExpiry:
         ).run_slice(now_ms)
 
     def _expired_offsets(self, now_ms: int) -> Iterator[OffsetKey | None]:
-        """Scans all offsets, yielding the key of each expired one and None for the others. The store may change."""
+        """Scans all offsets, and yields the key of each expired one.
+
+        It yields None for the others, so that the caller can pause the scan. The store may be modified during a pause.
+        """
         by_group = self._store.committed.by_group
         for group_id in list(by_group):
             topics = by_group.get(group_id, {})
@@ -151,7 +154,8 @@ class DeletedTopics:
         self._count = 0
 
     def remove(self, topics: Mapping[str, Container[Uuid]], end_offset: int) -> None:
-        """Starts removing the offsets of deleted topics, if their records precede `end_offset`.
+        """Starts removing the offsets of deleted topics. Only offsets whose records precede `end_offset` in the shard's
+        log are removed.
 
         `topics` maps each name to its deleted topic ids. The zero id matches offsets that were stored without one.
         """
@@ -178,7 +182,7 @@ class _Removal:
         self._ids = topics
         self._end_offset = end_offset
         self._unseen = store.group_ids()
-        """The groups that were not looked at yet."""
+        """The ids of the groups that have not been checked yet."""
         self._again: deque[str] = deque()
         """The groups to check again, because they had offsets in the deleted topics at their last check."""
         self._start(0)

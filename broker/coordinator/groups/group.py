@@ -84,7 +84,10 @@ class Group(Protocol):
         ...
 
     def check_classic_join(self) -> None:
-        """Checks whether a classic member may join, which makes an empty group of another kind a classic one."""
+        """Raises ApiError if a classic member may not join this group.
+
+        Joining an empty group of another type turns it into a classic group.
+        """
         ...
 
     def check_commit(self, member: MemberIdentity, api_version: int, partitions: Iterable[TopicPartition]) -> None:
@@ -96,11 +99,14 @@ class Group(Protocol):
     def check_fetch(self, member_id: str | None, epoch: int) -> None: ...
 
     def check_delete_offsets(self) -> None:
-        """Checks whether offsets may be deleted at all, regardless of topic."""
+        """Raises ApiError if the group's state forbids OffsetDelete for all topics."""
         ...
 
     def described(self) -> DescribeGroupsResponse.DescribedGroup | None:
-        """The group's entry for DescribeGroups, or None if only its own type's API describes it."""
+        """Returns the group's entry for DescribeGroups.
+
+        Returns None if the group's type has its own API for that, such as ShareGroupDescribe.
+        """
         ...
 
     def deletion(self) -> list[CoordinatorRecord]:
@@ -121,7 +127,10 @@ class GroupManager(Protocol):
 
     @property
     def decoded_record_types(self) -> frozenset[int]:
-        """The record types whose values are needed. For the others, `replay` gets the key in place of the value."""
+        """The record types whose values must be decoded for replay.
+
+        For other types, `replay` is passed the record's key in place of its value.
+        """
         ...
 
     def replay(self, key: Any, value: Message | None, timestamp_ms: int) -> None: ...
@@ -171,7 +180,7 @@ class LazyGroupManager(Generic[K, G]):
 
 
 class Groups:
-    """All groups of a shard. An id belongs to one kind at a time."""
+    """All groups of a shard, of every type. Two groups of different types cannot have the same id."""
 
     def __init__(self) -> None:
         self.kinds: tuple[GroupManager, ...] = ()

@@ -1,8 +1,8 @@
 """One partition of `__consumer_offsets` as a state machine: the groups whose ids hash to it, and their offsets.
 
-Hard state follows from the log alone: the offsets, committed and pending, and what each kind of group records of itself
-(`hard_state` shows all of it). Everything else is soft, and is rebuilt by `finish_loading`. Counterpart:
-GroupCoordinatorShard.
+Hard state is the state that is rebuilt from the log alone: the committed and pending offsets, and the records of each
+group. The method `hard_state` returns all of it. All other state is soft: it exists only in memory, and
+`finish_loading` sets it up. Counterpart: GroupCoordinatorShard.
 """
 
 from __future__ import annotations
@@ -192,7 +192,11 @@ class GroupShard:
             self.store.replay_pending(producer_id, group_id, key.topic, key.partition, committed)
 
     def replay_commit(self, offset: int, request: OffsetCommitRequest, now_ms: int) -> None:
-        """Applies an OffsetCommit whose records begin at `offset`. They must have no expiry and no transaction."""
+        """Applies the offsets of an OffsetCommit directly from the request, without decoding their records. `offset` is
+        the log offset of the first record.
+
+        The commit must not have an expiry time or belong to a transaction.
+        """
         self._ensure_group(request.group_id)
         committed = self.store.committed
         for topic in request.topics:
@@ -215,7 +219,10 @@ class GroupShard:
         self._end_offset = offset
 
     def _ensure_group(self, group_id: str) -> None:
-        """Makes sure that a group with an offset exists. If it has no other record, it becomes a classic group."""
+        """Makes sure that a group exists, because one of its offsets is being stored.
+
+        A missing group is created as a classic group.
+        """
         if group_id in self.classic.groups or self.groups.get(group_id) is None:
             self.classic.replay_simple(group_id)
 
@@ -248,8 +255,9 @@ class GroupShard:
     def _remove_orphans(self) -> Iterator[None]:
         """Removes the offsets of deleted topics that no earlier coordinator of this shard has cleaned up.
 
-        A topic that is missing from the metadata must have been deleted. It cannot be too new, because this node's
-        metadata includes its own election, and so everything that earlier coordinators knew.
+        A topic that is missing from the metadata must have been deleted. It cannot be a topic that this node has yet to
+        learn of. The node's metadata includes its election as coordinator, and so also includes every topic that
+        earlier coordinators knew.
         """
         topics: set[tuple[str, Uuid]] = set()
         for offsets in (self.store.committed, *self.store.pending.values()):

@@ -1,4 +1,4 @@
-"""Rebalances classic groups after a log has lost records, if they need that to read their corrected offsets.
+"""Rebalances classic groups after a log has lost records, so that their members read the corrected offsets.
 
 A running consumer keeps its position in memory, so moving its committed offset back (lost_offsets.py) does not reach
 it. It reads that offset only when a rebalance begins a new *generation* of its group.
@@ -46,7 +46,10 @@ CHECK_INTERVAL_MS: Final = 1000
 
 @dataclass(slots=True)
 class _OldGeneration:
-    """A group generation that must end in a rebalance, because logs have lost records since `since_ms`."""
+    """A generation of a group that a rebalance must end, because the group's topics have lost records.
+
+    `since_ms` is the time of the earliest loss.
+    """
 
     group: ClassicGroup
     id: int
@@ -83,14 +86,21 @@ class LossRebalances:
         return old if old is not None and old.group is self._classic.groups.get(group_id) else None
 
     def is_ending(self, group_id: str, generation: int | None, loss: Loss) -> bool:
-        """Whether a group's generation (None for the current one) must reread its offsets because of the loss."""
+        """Whether a pending rebalance will end this generation of the group, because a log has lost records (`loss`).
+
+        A `generation` of None means the current one.
+        """
         old = self._find(group_id)
         if old is None or loss.time_ms < old.since_ms:
             return False
         return 0 <= (old.group.generation_id if generation is None else generation) <= old.id
 
     def end_generation(self, group: ClassicGroup, since_ms: int, has_read_lost_records: Callable[[], bool]) -> None:
-        """Schedules a rebalance because logs have lost records since `since_ms`, if that would help the group."""
+        """Schedules a rebalance of a group whose topics have lost records, so that the members read their committed
+        offsets again.
+
+        Does nothing if a rebalance would not help. `since_ms` is the time of the earliest loss.
+        """
         if not (self._can_reload_offsets(group) and self._needs_rebalance(group, has_read_lost_records)):
             return
         old = self._find(group.group_id)
@@ -112,7 +122,10 @@ class LossRebalances:
         return group.protocol_name != COOPERATIVE_ASSIGNOR and None not in topic_ids
 
     def _needs_rebalance(self, group: ClassicGroup, has_read_lost_records: Callable[[], bool]) -> bool:
-        """Whether the group is more likely to skip records without a rebalance than with one."""
+        """Whether a group should rebalance after its topics have lost records.
+
+        Either choice can make the group skip records, so this picks the one with the lower risk.
+        """
         has_all_offsets = self._classic.rebalances.has_all_offsets(group)
         if not group.validates_positions:
             return has_all_offsets or has_read_lost_records()
@@ -126,8 +139,11 @@ class LossRebalances:
         self._timers.schedule(("lost-records", group_id), delay_ms, partial(self._check, group_id))
 
     def _check(self, group_id: str, now_ms: int) -> CoordinatorResult[None]:
-        """Takes the next step towards the group's rebalance: commits the starts of its empty partitions, waits for its
-        own commits in the others, or starts the rebalance."""
+        """Takes the next step towards a group's pending rebalance.
+
+        The steps are, in order: commit the start offset of each empty partition that has no offset, wait for the group
+        to commit in the other partitions, and start the rebalance.
+        """
         old = self._find(group_id)
         if old is None or old.id != old.group.generation_id or now_ms >= self._losses.latest_ms + RECENT_MS:
             return NOTHING

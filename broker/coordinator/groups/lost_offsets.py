@@ -1,10 +1,11 @@
-"""Moves a group's offsets back to the surviving end of a log that has lost records, so that it skips no new ones.
+"""Moves a group's committed offsets back after a log has lost its last records, so that the group skips no new records.
 
 For example, a group has committed offset 100, and a power failure shortens the log to 90. New records get the offsets
 from 90 on, so the group has to continue at 90. `broker/metadata/losses.py` announces such losses.
 
-A stored offset predates a loss if its commit time does; later commits get a later time regardless of the clock. A
-background sweep stores the corrections. Until it has finished, offsets are also corrected whenever they are read.
+The commit time of a stored offset tells whether it is from before a loss. Commits after a loss are always given a later
+time than the loss, even if the clock is behind. A background sweep stores the corrections. Until it has finished,
+offsets are also corrected whenever they are read.
 
 A consumer that survives the loss may commit an old position later. Such a commit is recognized by its old leader epoch.
 Many clients send no epoch, so a classic group may also have to rebalance (loss_rebalances.py). All commits from the
@@ -41,16 +42,14 @@ SWEEP_KEY: Final = ("move-offsets-back",)
 EXPIRY_KEY: Final = ("forget-losses",)
 RETRY_MS: Final = 1000
 OLD_POSITIONS_MAX: Final = 10_000
-"""The maximum number of remembered consumer positions from before a log lost records.
+"""The maximum number of consumer positions from before a log's loss of records that are remembered.
 
-Beyond it, the oldest entry is forgotten. The next commit for that partition may then be moved back unnecessarily, which
-can repeat records but never skips any.
+Beyond this number, the oldest entry is forgotten. The next commit for that partition may then be moved back
+unnecessarily, which can repeat records but never skips any.
 """
 POLL_INTERVAL_MS: Final = 300_000
-"""For how long after a log has lost records a commit from a non-member is assumed to come from a running consumer.
-
-Later commits from non-members are assumed to come from an admin tool.
-"""
+"""The time after a log's loss of records during which a commit from a non-member is assumed to come from a running
+consumer. After that time, such a commit is assumed to come from an admin tool."""
 NO_EPOCH: Final = -1
 LATEST: Final = -1
 
@@ -68,25 +67,30 @@ class LostOffsets:
     ) -> None:
         self.losses = losses
         self.corrects_reads = False
-        """Whether fetched offsets must be corrected, because a loss is recent or not all corrections are stored."""
+        """Whether OffsetFetch must move offsets back as it reads them. This is needed while a log's loss of records is
+        recent, or until all corrected offsets are stored."""
         self._store = store
         self._classic = classic
         self._rebalances = rebalances
         self._timers = timers
         self._known_from: dict[TopicPartition, tuple[int, int]] = {}
-        """For each partition, the time of its last loss, and this shard's log end offset when it learned of that
-        loss."""
+        """For each partition that has lost records, a pair: the time of its last loss, and the end offset of this
+        shard's own log when the shard learned of that loss."""
         self._old_positions: OrderedDict[OffsetKey, int] = OrderedDict()
-        """For each group and partition, the first offset that was committed with leader epoch 0 beyond a truncated
-        log's end.
+        """For each group and partition, the first offset beyond the truncated log's end that was committed with leader
+        epoch 0.
 
-        Some clients always send epoch 0, so only repeats of this offset are treated as positions from before the loss.
+        Some clients always send epoch 0, so their epoch does not show whether a position is from before the truncation.
+        Only commits of exactly this offset are therefore treated as old positions.
         """
         self._is_sweeping = False
         self._is_sweep_due = False
 
     def on_loaded(self) -> None:
-        """Handles the losses from before this broker became the coordinator, which its predecessor may have missed."""
+        """Corrects offsets for logs that lost records before this broker became the coordinator.
+
+        The previous coordinator may have missed those losses.
+        """
         if not self.losses.by_topic:
             return
         latest = {
@@ -99,8 +103,11 @@ class LostOffsets:
         self._schedule_sweep(0)
 
     def on_losses(self, partitions: Set[TopicPartition], end_offset: int) -> None:
-        """Handles new losses in these partitions. `end_offset` is the current end of this shard's own log: all commits
-        below it were accepted without knowledge of the losses."""
+        """Starts correcting the offsets in partitions whose logs have just lost records.
+
+        `end_offset` is the current end of this shard's own log. All commits below it were accepted before the shard
+        knew of the losses.
+        """
         new = {each: losses[-1] for each in partitions if (losses := self.losses.of(*each))}
         self._known_from = {key: each for key, each in self._known_from.items() if self.losses.of(*key)}
         self._known_from |= {key: (loss.time_ms, end_offset) for key, loss in new.items()}
@@ -133,7 +140,10 @@ class LostOffsets:
     # ---- stored offsets
 
     def correct(self, topic: str, partition: int, stored: OffsetAndMetadata) -> OffsetAndMetadata:
-        """Returns a stored offset as clients should see it: no higher than the surviving end of any later loss."""
+        """Returns a stored offset as clients should see it.
+
+        If the partition's log has lost records since the commit, the offset is capped at the log's end after that loss.
+        """
         losses = self.losses.of(topic, partition)
         if not losses:
             return stored
@@ -154,8 +164,10 @@ class LostOffsets:
         return msgspec.structs.replace(stored, committed_offset=offset, leader_epoch=NO_EPOCH)
 
     def _was_moved_back(self, key: OffsetKey) -> bool:
-        """Whether this offset appears to have been corrected already. An earlier coordinator may have done that, and
-        stopped before it could rebalance the group."""
+        """Whether a stored offset seems to have been moved back already, after its log lost records.
+
+        An earlier coordinator may have moved it back, and then stopped before it could rebalance the group.
+        """
         return any(
             each.committed_offset == loss.end_offset >= 0 and each.commit_timestamp_ms > loss.time_ms
             for loss in self.losses.of(key.topic, key.partition)[-1:]
@@ -210,8 +222,10 @@ class LostOffsets:
     # ---- commits
 
     def correct_commit(self, request: OffsetCommitRequest | TxnOffsetCommitRequest, now_ms: int) -> int:
-        """Moves the request's offsets back, in place, if they are positions from before a loss. Returns the commit time
-        to store with them."""
+        """Moves the request's offsets back, in place, if they point to records that a log has lost.
+
+        Returns the commit time to store with the offsets.
+        """
         if now_ms >= self.losses.latest_ms + RECENT_MS:
             return now_ms
         for topic in request.topics:
@@ -233,7 +247,7 @@ class LostOffsets:
             self.losses.report(Adjustment.OFFSET, _describe(key, offset, loss.end_offset))
 
     def _predates(self, group_id: str, generation: int, loss: Loss) -> bool:
-        """Whether `generation` is the group's current generation, and began before the loss."""
+        """Whether `generation` is the group's current generation, and began before the log lost records (`loss`)."""
         group = self._classic.groups.get(group_id)
         if group is None or generation != group.generation_id:
             return False

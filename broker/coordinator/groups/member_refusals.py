@@ -1,9 +1,9 @@
 """Records the members that a group rejects because of a setting, in the node's log and in its table of refusals.
 
 Errors that clients handle by themselves, such as MEMBER_ID_REQUIRED, UNKNOWN_MEMBER_ID and NOT_COORDINATOR, are not
-recorded. A restart must not cause an alarm either, although a new process often conflicts with the old one until the
-old session has timed out. So such a conflict becomes a problem only if it lasts longer than the sessions of the group's
-members, and it is forgotten once a member with the same settings is admitted.
+recorded. A client's restart must not cause an alarm either. But the new process often conflicts with the old one until
+the old session has timed out. So a conflict with other members is reported as a problem only if it lasts longer than
+their sessions. It is forgotten once a member with the same settings is admitted.
 """
 
 from __future__ import annotations
@@ -134,9 +134,11 @@ class MemberRefusals:
         return watched
 
     def on_admitted(self, applicant: Applicant) -> None:
-        """Forgets earlier conflicts of members with the same settings, now that one has been admitted.
+        """Forgets the recorded rejections of members with the same settings as `applicant`, which has just been
+        admitted.
 
-        That includes members with only some of its assignors, because their remedy is to list one more.
+        Rejections of members that listed only some of the applicant's assignors are forgotten too, because adding an
+        assignor is the fix for those.
         """
         for cause in _CONFLICTS:
             self._table.forget(_build_key(applicant, cause))
@@ -172,7 +174,10 @@ class MemberRefusals:
             )
 
     def _find_cause(self, applicant: Applicant, error: ApiError, group: Group | None) -> tuple[MemberCause, str] | None:
-        """Returns the cause of an error with its detail, or None if the error is normal."""
+        """Returns the setting-related cause of a member's rejection, and a text with details.
+
+        Returns None for errors that are part of normal operation.
+        """
         message = error.message or ""
         match error.code:
             case ErrorCode.INVALID_SESSION_TIMEOUT:

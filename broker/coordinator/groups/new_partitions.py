@@ -3,12 +3,13 @@
 Consumers find a new partition up to minutes after producers do. Without a committed offset they begin at
 `auto.offset.reset`, by default the end, and skip all records until then. Apache Kafka does that (KAFKA-20539).
 
-A group gets these commits if its members subscribe to the topic when it grows, and it has committed in that topic. A
-group that never commits would otherwise return to offset 0 at every restart. An offset that the group has committed
-itself is never replaced, even while it is pending in a transaction.
+A group gets these commits on two conditions: its members subscribe to the topic when the partitions are added, and it
+has committed in that topic before. Without the second condition, a group that never commits would return to offset 0 at
+every restart. An offset that the group has committed itself is never replaced, even while it is pending in a
+transaction.
 
 The commits are written in the background. If an OffsetFetch arrives first, the commits for its partitions are written
-immediately, so no member finds them missing. Two cases need more:
+immediately, so no member finds them missing. Two cases need special handling:
 
 - The coordinator moves while the topic grows. Its successor writes the commits if it has seen the topic grow
   (topic_growth.py), and the group has not been assigned any of the new partitions.
@@ -51,7 +52,7 @@ RETRY_MS: Final = 1000
 
 
 class NewPartitionCommits:
-    """Decides which groups of one shard get a commit in new partitions, and writes those commits."""
+    """Commits offset 0 in newly added partitions, for those groups of one shard that read the topic."""
 
     def __init__(
         self,
@@ -71,7 +72,7 @@ class NewPartitionCommits:
         self._losses = losses
         self._timers = timers
         self._due: dict[str, list[AddedPartitions]] = {}
-        """The partitions in which each group may still lack its commit."""
+        """By group id, the newly added partitions in which offset 0 may still have to be committed."""
 
     def is_due(self, group_id: str) -> bool:
         """Whether the group's initial offsets for new partitions are still unwritten, so a rebalance should wait."""
@@ -87,9 +88,10 @@ class NewPartitionCommits:
                 self._add(group_id, added)
 
     def finish_loading(self) -> Iterator[None]:
-        """Finds the initial offsets for new partitions that an earlier coordinator may have failed to commit.
+        """After a load, finds the new partitions in which the previous coordinator may have failed to commit offset 0.
 
-        A group that has been assigned a new partition may have started after the topic grew, and is left alone.
+        A group is skipped if one of the new partitions is already assigned to it, because the group may have started
+        after the partitions were added.
         """
         by_topic = _index_by_topic(self._growth.list_recent())
         for group_id in list(self._store.committed.by_group) if by_topic else ():
@@ -240,7 +242,8 @@ def _index_by_topic(additions: Iterable[AddedPartitions]) -> dict[str, list[Adde
 def _find_subscribed(group: Group) -> Collection[str]:
     """Returns the topics that the group's members are known to subscribe to.
 
-    `Group.is_subscribed_to` is also true where that is unknown."""
+    This differs from `Group.is_subscribed_to`, which is true for every topic if the subscriptions are unknown.
+    """
     if group.is_empty:
         return ()
     if isinstance(group, ClassicGroup):

@@ -1,8 +1,8 @@
 """The records of offsets in `__consumer_offsets`, as this coordinator writes them.
 
-One departure from Kafka 4.3.1: positions are written as OffsetCommitValue version 3, not 4. They differ in one tagged
-field, the topic id; and the tools that read this topic themselves (CMAK, Burrow, kminion) know version 3 at the most.
-Kafka reads both. The id is in a record header instead (`protocol/extensions/topic_id_header.py`).
+Unlike Kafka 4.3.1, this coordinator writes OffsetCommitValue version 3 instead of 4. Tools that read this topic
+directly (CMAK, Burrow, kminion) support at most version 3, and Kafka reads both. Version 4 only adds the topic id, as a
+tagged field. The id is in a record header instead (`protocol/extensions/topic_id_header.py`).
 
 Counterpart: GroupCoordinatorRecordHelpers.
 """

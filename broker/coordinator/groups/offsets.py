@@ -173,7 +173,8 @@ class OffsetStore:
 
 
 def is_valid_for(stored: Uuid, topic_id: Uuid | None) -> bool:
-    """Whether an offset stored with topic id `stored` belongs to the current topic (None if there is none).
+    """Whether an offset that was stored with the topic id `stored` belongs to the topic that has its name now.
+    `topic_id` is that topic's id, or None if no such topic exists.
 
     Older releases stored no id, and their offsets always match.
     """

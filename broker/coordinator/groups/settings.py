@@ -22,7 +22,7 @@ class Timings(NamedTuple):
     session_timeout_ms: int = 45_000
     heartbeat_interval_ms: int = 5_000
     assignment_interval_ms: int = 1_000
-    """The least time between two assignments."""
+    """The minimum time between two computations of the group's target assignment."""
 
 
 class StreamsSettings(NamedTuple):
@@ -61,14 +61,14 @@ class GroupSettings(msgspec.Struct, frozen=True, kw_only=True):
     pattern_refresh_interval_ms: int = 10 * _MS_PER_MINUTE
     """How often patterns are resolved again, in addition to after topic creation."""
     timings: Callable[[str], Timings] = default_timings
-    """The timings of a consumer group, by its id."""
+    """A function that returns a consumer group's timeouts and intervals, given the group id."""
     serves_consumer_protocol: Callable[[], bool] = lambda: True
     """Whether the consumer protocol (KIP-848) is enabled for the cluster and this node."""
     share_timings: Callable[[str], Timings] = default_timings
     serves_share_protocol: Callable[[], bool] = lambda: True
     share_group_size_max: int = 200
     streams: Callable[[str], StreamsSettings] = default_streams
-    """The settings of a streams group, by its id."""
+    """A function that returns a streams group's settings, given the group id."""
     serves_streams_protocol: Callable[[], bool] = lambda: True
     streams_group_size_max: int = 2**31 - 1
     new_member_join_timeout_ms: int = 5 * _MS_PER_MINUTE  # Kafka has no key for this either.

@@ -67,7 +67,10 @@ CommittedPartition = OffsetCommitRequest.OffsetCommitRequestPartition
 
 @dataclass(slots=True)
 class _Deletions:
-    """The topics that were deleted while one group was reading them. A new group with the same id starts afresh."""
+    """The topics that were deleted while one group was reading them.
+
+    The entries do not carry over to a later group with the same id.
+    """
 
     group: ClassicGroup | ConsumerGroup
     last_epochs: dict[str, int] = field(default_factory=dict)
@@ -81,7 +84,8 @@ class _Deletions:
     has_commits: bool = False
     """Whether the group had offsets when the topic was deleted, or committed some before it was recreated."""
     has_new_partitions: bool = False
-    """Whether a new topic has more partitions than are assigned. Members would find them only minutes later."""
+    """Whether a recreated topic has more partitions than the group has assigned for it. Without a rebalance, members
+    would find the additional partitions only minutes later."""
 
 
 class StaleCommits:
@@ -175,10 +179,10 @@ class StaleCommits:
         return not self._keeps_positions(group, stale)
 
     def _keeps_positions(self, group: Group | None, stale: set[str]) -> bool:
-        """Whether to skip the rebalance after topics were recreated.
+        """Whether a group should skip the rebalance that normally follows when its topics are deleted and recreated.
 
-        That is so if the members find the new topics' starts by themselves, while a rebalance would reset their other
-        topics to `auto.offset.reset`.
+        It should if two things hold. Its members find the start of the recreated topics by themselves. And a rebalance
+        would reset their positions in other topics to `auto.offset.reset`.
         """
         if not stale or not isinstance(group, ClassicGroup):
             return False
@@ -261,8 +265,9 @@ class StaleCommits:
     def drop_default_epochs(self, request: OffsetCommitRequest | TxnOffsetCommitRequest) -> None:
         """Replaces leader epoch 0 with "no epoch" in commits for a recreated topic.
 
-        Sarama and kafka-go send 0 if they have no epoch. In a recreated topic that epoch ends at offset 0, so a Java
-        consumer that fetched this committed offset would assume a truncation and rewind to offset 0.
+        Sarama and kafka-go send 0 if they have no epoch. But a recreated topic starts at a higher leader epoch, so its
+        epoch 0 ends at offset 0. A Java consumer that fetched such a commit would assume a truncation, and rewind to
+        offset 0.
         """
         deleted = self._topics.image.deleted_epochs
         for topic in request.topics if deleted else ():

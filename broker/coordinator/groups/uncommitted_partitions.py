@@ -1,7 +1,7 @@
-"""Protects the partitions without a committed offset before the coordinator starts a rebalance.
+"""Keeps a rebalance that the coordinator starts from skipping records in partitions without a committed offset.
 
-A rebalance returns such partitions to `auto.offset.reset`, which can skip records. So the empty ones get their start as
-an offset first, and the group has time to commit in the others.
+After a rebalance, members begin such partitions at `auto.offset.reset`, which can skip records. So the coordinator
+first commits the start offset of each empty partition, and gives the group time to commit in the other partitions.
 """
 
 from __future__ import annotations
@@ -35,7 +35,11 @@ FindEmpty: TypeAlias = Callable[[Iterable[TopicPartition]], asyncio.Future[dict[
 
 
 class EmptyLookup(NamedTuple):
-    """A lookup of which partitions without a committed offset are empty: their topic ids, and its future result."""
+    """A query to partition leaders that finds out which partitions are empty.
+
+    `topic_ids` has the topic id of each queried partition. `starts` is a future with the start offset of each empty
+    one.
+    """
 
     topic_ids: dict[TopicPartition, Uuid]
     starts: asyncio.Future[dict[TopicPartition, int]]

@@ -1,6 +1,7 @@
 """Tracks a shard's written and committed offsets, and the replies that wait for a commit.
 
-A reply depends on the records of its operation or, if there are none, on the last records of the entities that it read.
+A reply waits for the records that its operation wrote. If the operation wrote none, the reply waits for the last
+records of the groups or transactional ids that the operation read.
 """
 
 from __future__ import annotations
@@ -33,8 +34,8 @@ class _DeferredReply:
 class DeferredReplyQueue:
     """Replies that wait for the high watermark to pass their offset, and complete in offset order.
 
-    The rest fail at their deadline, or all at once when the shard is lost. All have the same timeout, so deadlines are
-    in arrival order. Kafka's counterpart: DeferredEventQueue.
+    A reply that is still waiting fails at its deadline, or when this node stops leading the shard. All replies have the
+    same timeout, so deadlines are in arrival order. Kafka's counterpart: DeferredEventQueue.
     """
 
     def __init__(self) -> None:

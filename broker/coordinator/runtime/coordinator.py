@@ -39,7 +39,7 @@ logger = logging.getLogger(__name__)
 
 
 class CoordinatorRuntime(Generic[S]):
-    """The runtime of a coordinator: it has the shards of one internal topic whose partitions this node leads.
+    """The runtime of a coordinator: it holds a shard for each partition of one internal topic that this node leads.
 
     One runtime serves any kind of shard: groups on `__consumer_offsets`, transactions on `__transaction_state`, and
     so on. It passes operations to shards by partition, and loads and unloads shards as leadership comes and goes.
@@ -65,7 +65,10 @@ class CoordinatorRuntime(Generic[S]):
         return self._shared.counters
 
     def elect(self, partition: int, leader_epoch: int) -> None:
-        """Starts loading a partition's shard, as this node now leads it. If it already did, only the epoch changes."""
+        """Starts loading a partition's shard, because this node has become its leader.
+
+        If the node was already the leader, only the shard's leader epoch changes.
+        """
         context = self._contexts.get(partition)
         if context is None:
             topic_partition = TopicPartition(self._topic, partition)
@@ -164,8 +167,11 @@ class Coordinator(Generic[S]):
     # ---- lifecycle
 
     def startup(self, partitions: int) -> None:
-        """Starts the coordinator. Until then every answer is COORDINATOR_NOT_AVAILABLE. `partitions` is the number that
-        the internal topic has, or will have once it is created. It never changes."""
+        """Starts the coordinator. Before this call, every request gets COORDINATOR_NOT_AVAILABLE.
+
+        `partitions` is the partition count of the internal topic, or the configured count if the topic does not exist
+        yet.
+        """
         self._partitions = partitions
 
     def shutdown(self) -> None:
@@ -176,8 +182,11 @@ class Coordinator(Generic[S]):
         self.runtime.elect(partition, leader_epoch)
 
     def on_resignation(self, partition: int, leader_epoch: int | None) -> None:
-        """Gives up a partition. This must be called before its log is truncated or learns anything from another leader;
-        see CoordinatorRuntime.resign."""
+        """Unloads the shard of a partition that this node no longer leads.
+
+        This must be called before the partition's log is truncated or fetches from another leader. See
+        CoordinatorRuntime.resign.
+        """
         self.runtime.resign(partition, leader_epoch)
 
     # ---- state

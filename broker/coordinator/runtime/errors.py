@@ -1,5 +1,7 @@
-"""The errors that a coordinator's clients get when an append to its log has failed. Counterpart:
-CoordinatorOperationExceptionHelper, and TransactionStateManager.appendTransactionToLog, which agree."""
+"""The errors that a coordinator's clients get when an append to its log has failed.
+
+Counterparts: CoordinatorOperationExceptionHelper and TransactionStateManager.appendTransactionToLog.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Loads a shard: replays the log of its partition from start to end, in slices, so that other tasks run in between.
 
-Of a compacted log, only the last record of each key is replayed, as far as it can be told (`LatestRecords`). Records
-of a type that this node does not know are skipped, with one line in the node's own log, and stay where they are.
+In a compacted log, records are skipped if a later record with the same key is found (`LatestRecords`). Records of a
+type that this node does not know are skipped too. They stay in the partition, and the node logs one line about them.
 Anything else that cannot be decoded makes the load fail, because a coordinator with part of its state would be worse
 than none. Kafka's counterpart: CoordinatorLoaderImpl.
 """
@@ -45,7 +45,7 @@ OFFSET_MAX: Final = 2**63 - 1
 
 
 class _Transactions:
-    """Transactions as ranges of offsets, by producer."""
+    """A set of transactions, each stored as a producer id and a range of offsets."""
 
     def __init__(self, transactions: Iterable[tuple[int, int, int]]) -> None:
         """Takes each transaction as (producer id, first offset, last offset)."""
@@ -87,10 +87,11 @@ class LatestRecords:
         self._aborted = _Transactions((each.producer_id, each.first_offset, each.last_offset) for each in aborted)
 
     def take(self, batches: memoryview, next_offset: int) -> tuple[int, int, int]:
-        """Collects the latest records from `next_offset` on, from at least the first of `batches`.
+        """Scans batches, and keeps the latest record of each key. Records before `next_offset` are skipped.
 
-        Returns the bytes taken, the next offset, and how many records there were. Raises DecodeError for a damaged
-        batch, and for a record without a key.
+        At least the first batch is scanned, but not necessarily all. Returns the number of bytes scanned, the offset at
+        which to continue, and the number of records seen. Raises DecodeError for a damaged batch, and for a record
+        without a key.
         """
         if IS_COMPILED:
             taken = _native.latest_records(
@@ -141,7 +142,10 @@ class LatestRecords:
 
 
 class ShardLoader:
-    """One load of one shard. `leader_epoch` is raised while it runs if this node is elected again."""
+    """Loads one shard by replaying its log.
+
+    If this node is elected again during the load, the caller updates `leader_epoch`.
+    """
 
     def __init__(
         self,
@@ -211,7 +215,10 @@ class ShardLoader:
             await self._slices.pause()
 
     async def _replay_all(self, data: Buffer) -> None:
-        """Replays every record of the whole batches in `data`. Such a log has no transactions."""
+        """Replays every record of the complete batches in `data`.
+
+        This is used for logs that are not compacted, which have no transactional records.
+        """
         for batch in iter_batches(data, partial_tail=True):
             if batch.next_offset <= self.next_offset:
                 continue

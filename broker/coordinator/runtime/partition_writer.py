@@ -41,8 +41,11 @@ class PartitionWriter(Protocol):
         guard: VerificationGuard | None = None,
         transaction_version: int = TRANSACTION_VERSION_UNKNOWN,
     ) -> int:
-        """Appends one batch, built with base offset 0, and returns the offset of its last record. The first records of
-        a transaction come with a `guard`, and a marker with the `transaction_version`."""
+        """Appends one batch, built with base offset 0, and returns the offset of its last record.
+
+        Pass `guard` with the first records of a transaction: it shows that the transaction was verified. Pass
+        `transaction_version` with a transaction marker.
+        """
         ...
 
     def delete_records(
@@ -66,12 +69,14 @@ class PartitionWriter(Protocol):
         ...
 
     def is_certainly_leader(self, topic_partition: TopicPartition) -> bool:
-        """Whether no other broker can have become the leader. A leader in a network partition does not hear of its
-        successor."""
+        """Whether this broker can tell from its own state that it still leads the partition.
+
+        This is not a given, because a leader that is cut off from the network does not hear of its successor.
+        """
         ...
 
     def undecided(self, topic_partition: TopicPartition, leader_epoch: int) -> dict[int, int]:
-        """Returns the producers that have a transaction without a marker, and the first offset of each."""
+        """Returns the first offset of each open transaction (one without a marker), by producer id."""
         ...
 
     async def is_leader_per_controller(self, topic_partition: TopicPartition) -> bool:
@@ -86,8 +91,11 @@ class PartitionWriter(Protocol):
     async def read(
         self, topic_partition: TopicPartition, leader_epoch: int, offset: int, max_bytes: int
     ) -> tuple[Buffer, Sequence[AbortedTransaction]]:
-        """Reads batches, beginning with the one that has `offset`. There is at least one, however large. The last one
-        may be cut off. Returns the aborted transactions among them as well."""
+        """Reads batches, beginning with the one that contains `offset`. Returns their bytes, and the aborted
+        transactions that overlap them.
+
+        The first batch is always complete, even if it exceeds `max_bytes`. The last batch may be cut off.
+        """
         ...
 
     def add_listener(self, topic_partition: TopicPartition, listener: HighWatermarkListener) -> None: ...

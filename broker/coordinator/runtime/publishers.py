@@ -71,8 +71,11 @@ class ElectionPublisher:
 
 
 class StartupPublisher:
-    """Starts a coordinator with the first image, which says how many partitions its topic has, and again when the topic
-    is created. This publisher comes before `ElectionPublisher`."""
+    """Starts a coordinator when the first metadata image arrives, passing it the partition count of its internal topic.
+
+    If the topic does not exist yet, the configured count is passed, and the real count follows when the topic is
+    created. This publisher must run before `ElectionPublisher`.
+    """
 
     def __init__(self, topic: str, coordinator: Startable, partitions_configured: Callable[[], int]) -> None:
         self._topic = topic

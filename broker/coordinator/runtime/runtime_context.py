@@ -16,8 +16,11 @@ from protocol.ids import TopicPartition
 S = TypeVar("S", bound=CoordinatorShard)
 
 LOADS_MAX: Final = 4
-"""The number of shards that load concurrently. Without a limit, a node elected for fifty would hold parts of fifty logs
-in memory. Kafka loads one at a time, so all wait while it blocks on the disk."""
+"""The maximum number of shards that load concurrently.
+
+Without a limit, a node that is elected leader of fifty partitions would hold parts of fifty logs in memory. Kafka loads
+one shard at a time, so all others wait while that load blocks on the disk.
+"""
 
 
 @dataclass(slots=True, eq=False, repr=False)

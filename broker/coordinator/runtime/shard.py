@@ -32,22 +32,27 @@ TimerKey: TypeAlias = tuple[str, ...]
 
 
 class EncodedRecords(msgspec.Struct):
-    """Records of one entity that an operation has encoded itself, to save creating an object for each."""
+    """Records of one group or transactional id that an operation has already encoded.
+
+    This saves creating an object for each record.
+    """
 
     entity: str
     count: int
     payload: bytes
     """The encoded, uncompressed records of one batch, all with the batch's timestamp."""
     replay: Callable[[int, Any], None]
-    """Applies the records, given their first offset and the shard. It must equal replaying each record."""
+    """A function that applies the records to the shard, given their first offset and the shard. It must have the same
+    effect as replaying the records one by one."""
 
 
 class CoordinatorResult(msgspec.Struct, Generic[T], eq=False):
-    """The result of an operation.
+    """The result of an operation on a shard: a reply, and the records to append.
 
-    `saw` names the entities (groups, transactional ids) whose state the reply shows. The reply leaves only when their
-    records are committed. None stands for all entities of the shard, and `()` for none. The records of an atomic
-    outcome go into one batch, others into as many as they need.
+    `saw` names the groups or transactional ids whose state the reply shows. The reply is sent only when their records
+    are committed. None means all of the shard's groups or ids, and `()` means none.
+
+    With `is_atomic`, the records go into one batch. Otherwise they may be split into several.
     """
 
     reply: T
@@ -58,9 +63,10 @@ class CoordinatorResult(msgspec.Struct, Generic[T], eq=False):
     encoded: EncodedRecords | None = None
     """Already encoded records to append instead of `records`. Not for use in transactions."""
     checks_leadership: bool = False
-    """Whether to confirm that this broker still leads before replying.
+    """Whether to confirm that this broker is still the leader before the reply is sent.
 
-    Set it for a reply that would do harm if stale, and that writes no record whose commit would prove leadership.
+    Set it if a stale reply would do harm and the operation writes no record. An operation that writes a record does not
+    need it, because the record's commit proves the leadership.
     """
 
 
@@ -119,7 +125,10 @@ class CoordinatorShard(Protocol):
         ...
 
     def replay_end_transaction(self, producer_id: int, is_commit: bool) -> Collection[str]:
-        """Ends a transaction, and returns the entities whose state this has changed."""
+        """Commits or aborts a producer's transaction in the shard.
+
+        Returns the ids of the groups whose state has changed as a result.
+        """
         ...
 
     def finish_loading(self, now_ms: int) -> Iterator[None]:

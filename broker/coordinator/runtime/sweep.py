@@ -32,9 +32,9 @@ class Sweep(Generic[T]):
     ) -> None:
         """Prepares a background pass that removes or replaces obsolete entries of a shard.
 
-        `candidates` yields each entry that seems obsolete, and None for others. `tombstones` returns the records that
-        remove or replace an entry, or none if it is no longer obsolete. `on_end` is called once, with an error or NONE
-        and the number of those entries.
+        `candidates` yields each entry that seems obsolete, and None for any other entry. `tombstones` returns the
+        records that remove or replace an entry, or no records if the entry is no longer obsolete. `on_end` is called
+        once, with an error code (NONE on success) and the number of entries that were removed or replaced.
         """
         self._timers = timers
         self._key = key

@@ -1,8 +1,8 @@
 """The timers of a shard. Each has a key, and is replaced when the key is scheduled again. All end with the shard.
 
-Every heartbeat prolongs a session, so that has to be cheap. Only the deadline of the entry changes, and its alarm stays
-as it is. If the alarm rings before the deadline it is set again for the time that is left. Kafka's counterpart:
-CoordinatorTimerImpl over the SystemTimer.
+Every heartbeat prolongs a session, so that has to be cheap. So prolonging a timer only updates its stored deadline, and
+leaves the event loop's alarm unchanged. If the alarm fires before the stored deadline, it is set again for the
+remaining time. Kafka's counterpart: CoordinatorTimerImpl over the SystemTimer.
 """
 
 from __future__ import annotations
@@ -28,10 +28,10 @@ class AlarmClock(Protocol):
 
 
 class LoopAlarms:
-    """Sets alarms of the running event loop for deadlines of the node's clock.
+    """Schedules callbacks on the running event loop, at deadlines that are measured by the node's clock.
 
-    Thousands may be due at once, of all shards when topics are deleted, or of all members of a group. Their callbacks
-    are spread over as many loop iterations as needed.
+    Thousands of callbacks may be due at once, for example for all members of a group, or in all shards after topics are
+    deleted. They are then spread over as many loop iterations as needed.
     """
 
     def __init__(self, clock: Clock) -> None:

@@ -1,7 +1,7 @@
 """Converts calls and results to and from the messages of the share coordinator's five APIs.
 
-All five have one form: a group id, and partitions by topic. They differ only in the fields of a partition, and those
-have the names of the fields of the call and of the result.
+All five APIs have the same structure: a group id, and partitions grouped by topic. They differ only in the fields of a
+partition. Those fields have the same names as the fields of the call and result classes.
 """
 
 from __future__ import annotations

@@ -36,7 +36,8 @@ if TYPE_CHECKING:
     from broker.coordinator.share_state.remote_coordinator import CoordinatorConnection, RemoteCoordinator
 
 PATIENCE_S: Final = 20.0
-"""How long a call is retried. It exceeds a dead broker's session, but is below the clients' request timeout."""
+"""How long a call is retried. This is longer than it takes to fence a dead broker, but shorter than the clients'
+request timeout."""
 BACKOFF_S: Final = 0.01
 BACKOFF_MAX_S: Final = 0.5
 WAITING_MAX: Final = 10_000

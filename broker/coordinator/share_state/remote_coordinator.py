@@ -42,7 +42,7 @@ class RemoteCoordinator:
     def call(self, key: SharePartitionKey, call: Call, give: Callable[[StateResult], None]) -> None:
         """Queues a call to the remote coordinator.
 
-        `give` gets the result once. A key may have only one call running.
+        `give` is called once, with the result. At most one call per key may be in progress.
         """
         self._waiting.setdefault((type(call), key.group_id), {})[key] = call, give
         if len(self._senders) < SHARE_REQUESTS_IN_FLIGHT:

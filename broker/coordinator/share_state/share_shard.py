@@ -39,10 +39,8 @@ from protocol.schema import Buffer
 DONE: Final = StateResult()
 
 DeleteRecords: TypeAlias = Callable[[int, int], bool]
-"""A function that deletes the log's records below its first argument, once those below its second are on disk.
-
-It returns False if they are not synced yet.
-"""
+"""A function `(offset, synced_offset)` that deletes the log's records below `offset`, provided that all records below
+`synced_offset` are on disk. If they are not, it returns False."""
 
 SYNC_WAIT_MS: Final = 1000
 _SWEEP: Final = ("share-sweep",)
@@ -91,7 +89,7 @@ class LogPruner:
 
     @property
     def _records_max(self) -> int:
-        """The number of new records that triggers a sweep.
+        """The number of new records after which the log is pruned.
 
         It grows with the number of share partitions, so that their snapshots stay a small part of the log.
         """

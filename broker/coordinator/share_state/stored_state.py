@@ -1,4 +1,4 @@
-"""The state of share partitions as the log of a shard says it, and the records that change it.
+"""The state of share partitions as stored in a shard's log, and the records that change that state.
 
 A snapshot has the whole state of a key. An update adds to the last snapshot. A tombstone of the snapshot deletes the
 key. Counterparts: ShareGroupOffset, ShareCoordinatorRecordHelpers.

@@ -3,13 +3,14 @@
     EndTxn -> PREPARE_COMMIT or PREPARE_ABORT appended -> committed: answer, and markers to the leaders
            -> all markers written: COMPLETE appended
 
-`decisions.py` is pure: the state of a transactional id and a request give the next state, or an error. The state is the
-record, so a change that could not be appended has no effect, and failures use up no epochs.
+`decisions.py` is pure: the state of a transactional id and a request give the next state, or an error. The state
+changes only when its record is appended, so a change that could not be appended has no effect, and failures use up no
+epochs.
 
 `marker_sender.py` sends markers only after the decision is committed, also after a failover. It sends them until each
 leader has answered or the partition is deleted.
 
 The first records of a transaction in a partition must be verified with the coordinator (`transaction_verifier.py`). The
-log issues a guard, the coordinator is asked, and the append presents the guard. A marker written in between invalidates
-it.
+log issues a token (a guard) before the coordinator is asked, and the append must present that token. A marker that is
+written in between invalidates the token.
 """

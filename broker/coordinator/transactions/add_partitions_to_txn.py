@@ -44,7 +44,8 @@ class CoordinatorConnection(Protocol):
 
 
 LocalCoordinator = Callable[[ProducerTransaction, Collection[TopicPartition], bool], ResultOrFuture[Errors]]
-"""A call to this broker's own transaction coordinator. The flag is `verify_only`. It returns a code per partition."""
+"""A function that asks this broker's own transaction coordinator to add or verify partitions. Its boolean argument is
+`verify_only`. It returns an error code for each partition."""
 
 
 @dataclass(slots=True, eq=False, repr=False)
@@ -90,7 +91,8 @@ class AddPartitionsToTxnManager:
         self._connect = connect
         self.local = local
         self.failures = 0
-        """The number of partitions that were part of no transaction, or could not be verified."""
+        """The number of partitions whose verification failed, either because they were not in the transaction or
+        because the coordinator gave no answer."""
         self._brokers: dict[int, _BrokerQueue] = {}
         self._is_closed = False
 

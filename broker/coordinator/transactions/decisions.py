@@ -4,9 +4,9 @@ The functions are pure. Each takes the state of a transactional id and returns t
 NONE means that the request is a retry of one that has already succeeded. Producer ids come from `take_producer_id`. If
 it has none left, the error is COORDINATOR_LOAD_IN_PROGRESS, which clients retry.
 
-One rule of Kafka's is missing. Its coordinator refuses everything with CONCURRENT_TRANSACTIONS while a change is being
-replicated, even the second of two partitions that are added at the same time. Here the second change builds on the
-first, and both responses wait until they are committed.
+There is one difference from Kafka. While a change is being replicated, Kafka's coordinator rejects all further changes
+with CONCURRENT_TRANSACTIONS. That happens even when a producer adds two partitions at the same time. Here the second
+change builds on the first, and both responses wait until they are committed.
 
 Counterpart: TransactionCoordinator.
 """
@@ -49,8 +49,11 @@ def init_producer_id(
     take_producer_id: TakeProducerId,
     now_ms: int,
 ) -> Decision:
-    """Decides on InitProducerId. An ongoing transaction is aborted first: the outcome is PREPARE_ABORT, and the
-    producer has to ask again. `expected` are the id and epoch that the producer believes to have (KIP-360)."""
+    """Returns the next state of a transactional id after an InitProducerId request, or an error.
+
+    An ongoing transaction is aborted first: the next state is then PREPARE_ABORT, and the producer has to retry.
+    `expected` is the producer id and epoch that the producer sent as its current ones (KIP-360).
+    """
     if transaction is None:
         producer_id = take_producer_id()
         if producer_id is None:
@@ -114,7 +117,10 @@ def add_partitions(
 def verify_partitions(
     transaction: Transaction | None, producer: ProducerIdAndEpoch, partitions: Set[TopicPartition]
 ) -> ErrorCode | dict[TopicPartition, ErrorCode]:
-    """Says whether the partitions are in the transaction. Their leaders ask this before they append."""
+    """Checks that the partitions are part of the transaction. Partition leaders ask for this before they append.
+
+    Returns an error code for each partition, or a single error code if the whole request fails.
+    """
     error = _problem(transaction, producer)
     if error:
         return error
@@ -143,7 +149,10 @@ def end_transaction(
     take_producer_id: TakeProducerId,
     now_ms: int,
 ) -> Decision:
-    """Decides on EndTxn. Clients before version 2 have other rules for epochs and retries."""
+    """Returns the next state of a transactional id after an EndTxn request, or an error.
+
+    Clients before transaction version 2 have different rules for epochs and retries.
+    """
     if transaction is None:
         return ErrorCode.INVALID_PRODUCER_ID_MAPPING
     if client_version >= EPOCH_BUMP_VERSION:
@@ -170,9 +179,12 @@ def _end_with_bump(
 ) -> Decision:
     """Decides on an EndTxn of transaction version 2, where each end bumps the producer epoch.
 
-    A request in the current epoch means this transaction, and one in the previous epoch is a retry. But it is not a
-    retry if the last transaction was ended by an older client, which does not bump the epoch. That client has replaced
-    the sender, so the sender is fenced. Kafka does not check this, and ends up with both clients in the same epoch.
+    A request with the current epoch ends the current transaction. A request with the previous epoch is normally a
+    retry.
+
+    There is one exception. If an older client, which does not bump the epoch, ended the last transaction, then that
+    client has replaced the sender. So the sender is fenced. Kafka does not check this, and ends up with both clients in
+    the same epoch.
     """
     if _is_next(transaction, producer):
         return ErrorCode.CONCURRENT_TRANSACTIONS

@@ -14,7 +14,10 @@ from broker.coordinator.transactions.transaction import (
 
 
 class ListFilter(NamedTuple):
-    """Conditions that must all hold. None, or a negative duration, stands for one that was not given."""
+    """The filters of a ListTransactions request, all of which must match.
+
+    A filter is unset if it is None, or for the duration, negative.
+    """
 
     states: frozenset[TransactionState] | None = None
     producer_ids: frozenset[int] | None = None
@@ -34,7 +37,10 @@ class ListFilter(NamedTuple):
 
 
 def states_of(titles: Collection[str]) -> tuple[frozenset[TransactionState] | None, list[str]]:
-    """Parses the state filter of ListTransactions. Returns the states (None if it is empty) and the unknown names."""
+    """Parses the state filter of ListTransactions.
+
+    Returns the recognized states, and the names that are not states. The first is None if the filter is empty.
+    """
     states = frozenset(STATES_BY_TITLE[title] for title in titles if title in STATES_BY_TITLE)
     unknown = [title for title in titles if title not in STATES_BY_TITLE and title not in TITLES_NEVER_SEEN]
     return (states if titles else None), list(dict.fromkeys(unknown))

@@ -9,8 +9,8 @@ producer gets a new id, and so cannot commit old records by accident.
 
 The shard sends no markers for a retired id, because a marker ends whichever transaction is open in a partition, and
 that may be a later one than the shard remembers. Instead each partition's leader asks about its open transactions
-(open_transactions.py). They are committed only if the stored `Commit`, which says which records the last commit
-included, covers them.
+(open_transactions.py). The shard stores a `Commit` that says which records the producer's last commit included. An open
+transaction is committed only if that `Commit` covers it.
 
 Everything follows from the log and the metadata, so the next coordinator continues an interrupted recovery.
 """
@@ -44,14 +44,16 @@ class LossRecovery:
         self.to_retire: dict[str, None] = {}
         self.to_abort: dict[str, None] = {}
         self._marked: set[str] = set()
-        """The ids in `to_retire` whose commit marker has reached all their partitions."""
+        """The transactional ids that are waiting to be fenced (`to_retire`), and whose commit marker has reached all
+        their partitions."""
         self._is_loaded = False
 
     def is_pending(self, transactional_id: str) -> bool:
         return transactional_id in self.to_retire or transactional_id in self.to_abort
 
     def on_replay(self, transactional_id: str, offset: int) -> None:
-        """Updates the pending work after the shard has applied this id's record at `offset` of its own log."""
+        """Updates the lists of transactional ids to fence or abort, after the shard has replayed this id's record at
+        `offset`."""
         transaction = self._transactions.get(transactional_id)
         if transaction is None or transaction.state is not TransactionState.ONGOING:
             self.to_abort.pop(transactional_id, None)
@@ -62,8 +64,12 @@ class LossRecovery:
             self.to_retire[transactional_id] = None
 
     def on_loaded(self, transaction: Transaction) -> bool:
-        """Plans the recovery of a transaction that the shard has just loaded. Returns whether the shard should complete
-        it with markers as usual, if it is decided."""
+        """Checks whether a log's loss of records affects a transaction that the shard has just loaded, and plans its
+        recovery.
+
+        Returns True if the shard may send the transaction's markers as usual, once its commit or abort is decided.
+        Returns False if the partitions' leaders will end the transaction instead.
+        """
         self._is_loaded = True
         if transaction.transactional_id not in self.to_retire:
             losses = (loss for each in transaction.partitions for loss in self._partitions.losses.of(*each))
@@ -77,7 +83,8 @@ class LossRecovery:
         return _is_commit_without_evidence(transaction)
 
     def _wait_for_markers(self, transaction: Transaction, commit: Commit) -> None:
-        """Polls the partitions of a decided commit until each has written its marker, and then lets the id be retired.
+        """Polls the partitions of a decided commit until each has written its marker, and only then allows the producer
+        id to be replaced.
 
         Only the last commit of a transactional id is stored. If a new producer committed before all markers were
         written, its commit would overwrite the stored one, which a slow partition still needs to learn the outcome.
@@ -92,7 +99,8 @@ class LossRecovery:
         check_until(partial(self._partitions.check, commit.producer_id, transaction.partitions, syncs=True), accept)
 
     def on_losses(self, ongoing: Iterable[str], partitions: Set[TopicPartition]) -> None:
-        """Adds the ongoing transactions that include one of these partitions to `to_abort`."""
+        """Schedules the abort of each ongoing transaction that includes one of these partitions, whose logs have lost
+        records."""
         for each in ongoing:
             if each not in self.to_retire and not partitions.isdisjoint(self._transactions[each].partitions):
                 self.to_abort[each] = None
@@ -113,8 +121,10 @@ class LossRecovery:
         return [self._outcome(owners.get(found.producer_id), found, loss_epoch) for found, loss_epoch in asked]
 
     def _outcome(self, owner: Transaction | None, found: OpenTransaction, loss_epoch: int | None) -> Outcome:
-        """Decides one open transaction of a partition. `owner` is the shard's state for its producer id, if it has
-        any."""
+        """Returns how a partition's leader should end one open transaction.
+
+        `owner` is the shard's state for the transaction's producer id, or None if the shard does not know that id.
+        """
         if owner is None:
             return Outcome.ABORT_AND_FENCE
         is_current = owner.producer_id == found.producer_id and not is_retired(owner)
@@ -138,9 +148,9 @@ class LossRecovery:
 def _is_commit_without_evidence(transaction: Transaction) -> bool:
     """Whether a commit is decided, but has no stored `Commit` that says which records it covers.
 
-    Apache Kafka, older releases and transaction.version 0 store none. Such a commit is completed with ordinary commit
-    markers. Aborting it in the remaining partitions would leave the transaction half committed, even if no record was
-    lost.
+    Apache Kafka and older releases store no `Commit`, and neither does transaction.version 0. Such a commit is
+    completed with ordinary commit markers. Aborting it in the remaining partitions would leave the transaction half
+    committed, even if no record was lost.
     """
     return transaction.state is TransactionState.PREPARE_COMMIT and transaction.last_commit is None
 

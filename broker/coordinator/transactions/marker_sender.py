@@ -70,8 +70,10 @@ _STATUS_BY_ERROR: Final = {
 
 
 class MarkerEntry:
-    """The marker of one transaction for the partitions that one broker leads, in order. `coordinator_epoch` is that of
-    the request in which it was last sent."""
+    """One transaction's marker for the partitions that one broker leads.
+
+    `coordinator_epoch` is the coordinator epoch with which the marker was last sent.
+    """
 
     __slots__ = ("coordinator_epoch", "partitions", "pending")
 
@@ -352,7 +354,8 @@ class _MarkerQueue:
     def take_if(self, condition: Callable[[MarkerEntry], bool]) -> list[MarkerEntry]:
         """Removes and returns the queued entries that meet a condition.
 
-        If all entries of the request in flight meet it too, that request is cancelled, as the broker may never respond.
+        If all entries of the request in flight also meet the condition, that request is cancelled, because the broker
+        may never respond.
         """
         taken = [entry for entry in self._queue if condition(entry)]
         if taken:

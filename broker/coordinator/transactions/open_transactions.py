@@ -35,9 +35,10 @@ from storage.producer_entry import RECOVERY_MARKER_VERSION
 RETRY_S: Final = 0.05
 RETRY_MAX_S: Final = 1.0
 LATE_APPEND_S: Final = 30.0
-"""How long after a coordinator's log loss the open transactions are checked again.
+"""The delay before open transactions are checked a second time, after a coordinator's log has lost records.
 
-An append that the coordinator allowed before the loss may still be waiting for a slow disk.
+The first check can miss a transaction: an append that the coordinator allowed before the loss may still be waiting for
+a slow disk.
 """
 ASKED_AT_ONCE: Final = 200
 

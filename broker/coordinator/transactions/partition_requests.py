@@ -1,8 +1,8 @@
-"""Answers AddPartitionsToTxn in the form of version 4 and later, with several transactions whose ids may hash to
-several partitions of this coordinator.
+"""Handles AddPartitionsToTxn in the format of version 4 and later. One request may have several transactions, which may
+belong to different shards of this coordinator.
 
-It serves the handler of that API, and leaders of partitions in this process, which ask without a connection.
-Counterpart: the inner part of KafkaApis.handleAddPartitionsToTxnRequest.
+The callers are the API's handler and the partition leaders in this process, which need no connection. Counterpart: the
+inner part of KafkaApis.handleAddPartitionsToTxnRequest.
 """
 
 from __future__ import annotations
@@ -108,8 +108,11 @@ class PartitionRequests:
 def _results(
     transaction: AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction, errors: Errors
 ) -> list[AddPartitionsToTxnResponse.AddPartitionsToTxnTopicResult]:
-    """Returns the errors by topic. A topic that the request names without partitions is in the response, too; Kafka
-    leaves it out in verifications."""
+    """Groups the partitions' error codes by topic, for the response.
+
+    A topic that the request names without partitions is included too. Kafka leaves such a topic out if the request only
+    verifies.
+    """
     result = AddPartitionsToTxnResponse
     topics: dict[str, list[AddPartitionsToTxnResponse.AddPartitionsToTxnPartitionResult]]
     topics = {} if transaction.verify_only else {topic.name: [] for topic in transaction.topics}

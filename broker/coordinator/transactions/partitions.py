@@ -1,4 +1,7 @@
-"""The interface through which the coordinator reaches the partitions of its transactions, apart from markers."""
+"""The interface through which the transaction coordinator checks and syncs the partitions of its transactions.
+
+Markers are sent through a separate interface.
+"""
 
 from __future__ import annotations
 
@@ -19,11 +22,15 @@ class Partitions(Protocol):
 
     @property
     def can_recover(self) -> bool:
-        """Whether all brokers report their open transactions, and end those that a loss has left behind."""
+        """Whether all unfenced brokers support the recovery of transactions after a log has lost records.
+
+        Such a broker reports its open transactions, and ends those that would otherwise stay open forever.
+        """
         ...
 
     def needs_sync(self, partitions: Iterable[TopicPartition]) -> bool:
-        """Whether a transaction over these partitions has to be synced."""
+        """Whether a transaction over these partitions must be synced to disk, because one of its topics or
+        `__transaction_state` has flush.messages=1."""
         ...
 
     def is_synced_and_replicated(self, partition: TopicPartition) -> bool:
@@ -31,7 +38,8 @@ class Partitions(Protocol):
         ...
 
     def surviving_end(self, partition: TopicPartition) -> int:
-        """Returns the offset at which a log that this broker leads continued after it last lost records, or 0."""
+        """Returns the end offset that the partition's log had right after it last lost records, or 0 if it never lost
+        any. This broker must lead the partition."""
         ...
 
     def partition_of(self, found: OpenTransaction) -> TopicPartition | None: ...

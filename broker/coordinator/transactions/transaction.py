@@ -6,10 +6,10 @@
     ^  |                                         ^                               |
     |  '-- abort without partitions (version 2) -'        init producer id ------' (to EMPTY)
 
-A Transaction never changes. Each change is a function that makes the next one, which counts once it is in the log. So a
-change whose record could not be appended never happened. Counterpart: TransactionMetadata, TransactionState,
-TxnTransitMetadata (KIP-98, KIP-360, KIP-890). Two states of Kafka's are missing: PrepareEpochFence, which ends before
-anybody could see it, and Dead, which stands for the removal of a record.
+A Transaction is immutable. Each change is a function that returns the next state, and that state takes effect only once
+it is in the log. So a change whose record could not be appended has no effect. Counterpart: TransactionMetadata,
+TransactionState, TxnTransitMetadata (KIP-98, KIP-360, KIP-890). Two states of Kafka's are missing: PrepareEpochFence,
+which ends before anybody could see it, and Dead, which stands for the removal of a record.
 """
 
 from __future__ import annotations
@@ -26,7 +26,8 @@ NO_PRODUCER_ID: Final = -1
 NO_PRODUCER_EPOCH: Final = -1
 NO_TIME: Final = -1
 EPOCH_MAX: Final = 2**15 - 1
-"""The highest producer epoch. Clients never get it, so that each of their epochs can still be fenced."""
+"""The highest producer epoch. It is never given to a client, so that a higher epoch is always left for fencing the
+client."""
 NO_TIMEOUT_MS: Final = 2**31 - 1
 """The timeout of two-phase commit transactions (KIP-939), which are never aborted for their age."""
 EPOCH_BUMP_VERSION: Final = 2
@@ -232,7 +233,10 @@ def complete_end(transaction: Transaction, now_ms: int) -> Transaction:
 
 
 def identity_when_complete(transaction: Transaction) -> tuple[int, int]:
-    """Returns the producer id and epoch of the next transaction, once the end of this one is decided."""
+    """Returns the producer id and epoch that the producer will use for its next transaction.
+
+    The commit or abort of `transaction` must be decided already.
+    """
     if transaction.client_version >= EPOCH_BUMP_VERSION and transaction.next_producer_id != NO_PRODUCER_ID:
         return transaction.next_producer_id, 0
     return transaction.producer_id, transaction.epoch

@@ -1,10 +1,10 @@
 """Writes the markers that end transactions, in the partitions that this broker leads. This is what WriteTxnMarkers asks
 for.
 
-A marker is a control batch of a producer. It is appended by the leader, with the checks of producer_entry.py: the
-producer epoch must not be older than the last one (from transaction version 2 on it must be newer), and no later
-coordinator may have replaced the one that sends it. It counts when the high watermark covers it. The group coordinator
-writes the markers of `__consumer_offsets`, because they change its state.
+A marker is a control batch of a producer. The leader appends it after the checks of producer_entry.py. The marker's
+producer epoch must not be older than the last one in the log, and from transaction version 2 on it must be newer. The
+coordinator that sends it must not have been replaced. The marker takes effect when the high watermark passes it. The
+group coordinator writes the markers of `__consumer_offsets`, because they change its state.
 
 The transaction coordinator of this same broker calls `write_markers`, without a request. Counterpart:
 KafkaApis.handleWriteTxnMarkersRequest; KIP-98, KIP-890, KIP-1228.
@@ -61,7 +61,11 @@ class TransactionMarkers:
         return map_result(self.write_markers(list(_requested_markers(request))), self._respond)
 
     def _respond(self, errors: MarkerErrors) -> WriteTxnMarkersResponse:
-        """Builds the WriteTxnMarkers response. It names the partitions already synced, which saves a request."""
+        """Builds the WriteTxnMarkers response.
+
+        The response also lists the partitions whose markers are already synced to disk, so that the coordinator need
+        not ask in another request.
+        """
         response = _response_of(errors)
         written = (self._replicas.by_name.get(partition) for (_, partition), error in errors.items() if not error)
         if synced := {each.topic_partition for each in written if each is not None and each.has_synced_committed}:

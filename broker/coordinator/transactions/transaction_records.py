@@ -1,8 +1,9 @@
 """The records of `__transaction_state`.
 
-A record's key is a transactional id, and its value is the whole Transaction. Values have version 0 while
-transaction.version is 0, and 1 (KIP-915, KIP-890: tagged fields, the ids before and after) from then on. Partitions are
-sorted, where Kafka writes them in the order of a hash. Counterpart: TransactionLog.
+A record's key is a transactional id, and its value is the whole Transaction. Values are written in version 0 while
+transaction.version is 0, and in version 1 otherwise. Version 1 adds tagged fields, including the previous and next
+producer id (KIP-915, KIP-890). Partitions are sorted, whereas Kafka writes them in hash order. Counterpart:
+TransactionLog.
 """
 
 from __future__ import annotations

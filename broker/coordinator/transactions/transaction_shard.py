@@ -1,7 +1,7 @@
 """One partition of `__transaction_state` as a state machine: the transactional ids that hash to it.
 
-Hard state is the Transaction of each id, as its last record has it (`hard_state` shows it). Soft state is the
-markers that are being written.
+The log stores the Transaction of each id, and `hard_state` returns these. The progress of writing markers is kept only
+in memory.
 
 A prepared transaction is completed in three steps: its record is committed, its markers are written, and the record
 that says so is appended. After a load, the coordinator starts again from the first step. Markers are never sent
@@ -99,7 +99,10 @@ class ProducerReply(NamedTuple):
 
 
 class CheckedCommit(NamedTuple):
-    """A transaction as it was when its partitions were checked before a commit, with its first record in each."""
+    """The result of checking a transaction's partitions before a commit.
+
+    `transaction` is the state at the time of the check. `starts` says where the transaction begins in each partition.
+    """
 
     transaction: Transaction
     starts: Sequence[OpenTransaction]
@@ -317,7 +320,9 @@ class TransactionShard:
     ) -> CoordinatorResult[ProducerReply | Transaction]:
         """Handles EndTxn.
 
-        If the partitions must be checked first, the reply is the transaction, and nothing is written.
+        Some commits need the transaction's partitions checked or synced first. In that case nothing is written, and the
+        reply is the Transaction itself. The caller then checks the partitions, and calls again with the result in
+        `checked`.
         """
         transaction = self.transactions.get(transactional_id)
         if self._is_busy(transactional_id):
@@ -377,7 +382,8 @@ class TransactionShard:
         )
 
     def _as_far_as_marked(self, transactional_id: str) -> Transaction | None:
-        """Returns the transaction with only the partitions that have no marker yet, as Kafka shows it."""
+        """Returns a transaction as Kafka describes it: while markers are being written, it lists only the partitions
+        that still lack their marker."""
         transaction = self.transactions.get(transactional_id)
         pending = self.completing.get(transactional_id)
         if transaction is None or pending is None or not transaction.state.is_prepared:
@@ -435,7 +441,10 @@ class TransactionShard:
             self._schedule_completion(pending, 0)
 
     def _unsynced(self, pending: PendingMarkers, partitions: Iterable[TopicPartition]) -> list[TopicPartition]:
-        """Returns the partitions that may still have to sync the transaction's last record, which is committed."""
+        """Returns those of `partitions` that may not have synced the transaction's last record to disk yet.
+
+        That record must already be replicated. The result is empty if the transaction needs no syncs.
+        """
         is_synced = self._partitions.is_synced_and_replicated
         return [each for each in partitions if not is_synced(each)] if pending.is_synced else []
 
@@ -556,7 +565,8 @@ class TransactionShard:
 
 
 def _reply_from_memory(transactional_id: str, reply: T, errors: Iterable[ErrorCode]) -> CoordinatorResult[T]:
-    """Builds the result for a reply that writes no record, confirming leadership first if it has a fatal error.
+    """Builds the result for a reply that writes no record. If the reply has an error that is fatal for the producer, it
+    is sent only after this broker has confirmed that it is still the leader.
 
     A coordinator whose disk hangs, or that is cut off from the network, does not learn that it has been replaced. A
     producer's partitions are then added at the new coordinator, while the producer still sends EndTxn to the old one.

@@ -36,8 +36,8 @@ class ProducerTransaction(NamedTuple):
 class VerificationResult(NamedTuple):
     """The outcome of verifying a transaction before an append.
 
-    `errors` has the partitions that must not be appended to. `guards` has a guard for each partition whose log does not
-    know the transaction yet.
+    `errors` has the partitions that must not be appended to. `guards` has a token for each partition whose log has no
+    records of the transaction yet. The append must present that token to the log.
     """
 
     errors: Mapping[TopicPartition, ErrorCode]

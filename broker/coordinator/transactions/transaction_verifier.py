@@ -32,16 +32,19 @@ from protocol.ids import TopicPartition
 from storage.producer_entry import VerificationGuard
 
 FIRST_PAUSE_MS: Final = 1
-"""The first pause before asking again while the last transaction is being completed, which mostly takes a few
-milliseconds. Each pause is twice as long as the one before, up to the configured one. Kafka waits for the configured
-one each time."""
+"""The first pause before a verification is retried, while the producer's previous transaction is still being completed.
+
+Completion usually takes a few milliseconds. Each further pause is twice as long, up to the configured backoff. Kafka
+waits for the configured backoff every time.
+"""
 _NO_ERRORS: Final[Errors] = {}
 _NOTHING_TO_VERIFY: Final = VerificationResult({}, {})
 
 
 @dataclass(eq=False, repr=False)
 class TransactionVerifier:
-    """Checks with its coordinator that a transaction is open before its first append (implements Verifier)."""
+    """Asks a transaction's coordinator whether the transaction is open, before its first append to a partition
+    (implements Verifier)."""
 
     _replicas: ReplicaManager
     _coordinators: AddPartitionsToTxnManager

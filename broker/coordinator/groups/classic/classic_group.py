@@ -1,4 +1,4 @@
-"""A classic group: its state, its members, and the rules that need nothing else.
+"""A classic group: its state, its members, and the rules that depend only on that state.
 
     Empty ---------> PreparingRebalance ---------> CompletingRebalance ---------> Stable
       ^  a member    |   ^  ^              members |   ^ a member joins      the  |
@@ -7,9 +7,9 @@
         all have left      a member joins anew, leaves or falls silent <----------'
       any -> Dead: the shard is unloaded
 
-The *hard* part of a group is `stored`, the last GroupMetadataValue of the log (None for a group that exists only by its
-offsets). All else is the working state of the membership protocol. It is soft: it is built from `stored` when the shard
-is loaded, and is ahead of it while a rebalance is in progress. Counterparts: ClassicGroup, ClassicGroupState; KIP-62,
+The persistent part of a group is `stored`, its last GroupMetadataValue in the log (None for a group that has only
+offsets). All other fields are soft state, kept only in memory. They are built from `stored` when the shard is loaded,
+and are newer than `stored` while a rebalance is in progress. Counterparts: ClassicGroup, ClassicGroupState; KIP-62,
 KIP-345.
 """
 
@@ -68,10 +68,10 @@ class ClassicGroup:
     previous_state: GroupState = GroupState.DEAD
     generation_id: int = 0
     member_epochs: dict[str, int] = field(default_factory=dict)
-    """The generation that each member last received, after a downgrade from a consumer group.
+    """After a downgrade from a consumer group: the generation that each member last received, by member id.
 
-    A member's generation may be older than the group's, and is accepted until the next rebalance. Kafka rejects it, so
-    there the member loses its partitions and its open transaction.
+    That generation may be older than the group's, and is accepted until the next rebalance. Kafka rejects it, which
+    costs the member its partitions and its open transaction.
     """
     protocol_type: str | None = None
     protocol_name: str | None = None
@@ -96,21 +96,23 @@ class ClassicGroup:
     It is None if they are unknown, because the members are not consumers or a member's metadata cannot be parsed.
     """
     checked_sizes: dict[str, int] = field(default_factory=dict)
-    """For each subscribed topic, the partition count that is known to need no rebalance (growth_rebalances.py)."""
+    """For each subscribed topic, the partition count when the assignment was last checked. Partitions beyond that count
+    are new, and may need a rebalance (growth_rebalances.py)."""
     may_lack_leader: bool = False
-    """Whether the group's leader may not know that it is the leader, in which case no member watches for new
-    partitions.
+    """Whether the member that leads the group may not have been told that it is the leader. No member watches for new
+    partitions then.
 
-    It is not stored, so after a reload the leader is assumed to know its role.
+    The flag is not stored, so after a reload the leader is assumed to know its role.
     """
     has_new_member: bool = False
     """Whether a member has joined since the initial rebalance was last delayed."""
     awaits_resets: bool = False
-    """Whether this join phase continues after the last join, until the members' offset resets have ended."""
+    """Whether the join phase is extended after all members have joined, so that the members can finish resetting their
+    offsets (`auto.offset.reset`)."""
     outdated_reason: str | None = None
-    """Why the current assignment is outdated, as found when a static member rejoined; None if it is not.
+    """Why the current assignment is outdated, or None if it is not.
 
-    The rebalance begins once that member's new id is committed to the log.
+    This is set when a static member rejoins. The rebalance begins once that member's new id is committed to the log.
     """
     last_rebalance: tuple[int, str] | None = None
     """The time and reason of the last rebalance on this coordinator, for diagnostics."""
@@ -180,10 +182,10 @@ class ClassicGroup:
 
     @property
     def is_rebalance_due(self) -> bool:
-        """Whether the group needs a rebalance, because it was stored by a downgrade that left partitions unassigned.
+        """Whether the group needs a rebalance, because its downgrade from a consumer group left partitions unassigned.
 
-        The group's record has no field for this, so a missing state timestamp marks it. Kafka stores the group as
-        stable, so after a failover those partitions have no consumer until the next member joins or leaves.
+        The group's record has no field for this flag, so a record without a state timestamp stands for it. Kafka stores
+        such a group as stable. After a failover, the partitions then have no consumer until a member joins or leaves.
         """
         return self.state is GroupState.STABLE and self.is_consumer_group and self.current_state_timestamp_ms is None
 
@@ -206,7 +208,8 @@ class ClassicGroup:
 
     @property
     def validates_positions(self) -> bool:
-        """Whether all members notice by themselves that a log was truncated or replaced."""
+        """Whether all members check their positions against leader epochs (KIP-320), and so notice by themselves when a
+        log was truncated or replaced."""
         return all(validates_positions(each.metadata(self.protocol_name or "")) for each in self.members.values())
 
     @property
@@ -216,9 +219,11 @@ class ClassicGroup:
         return self.is_consumer_group and self.subscribed_topics is not None and self.state is GroupState.STABLE
 
     def retained_since_ms(self, commit_timestamp_ms: int) -> int:
-        """Returns when an offset's retention time began: at its commit, or when the group became empty if that was
-        later. Kafka uses only the time when the group became empty, and so deletes recent commits of consumers that
-        have switched to `assign`.
+        """Returns the time from which an offset's retention counts: its commit, or the moment when the group became
+        empty, whichever is later.
+
+        Kafka uses only the moment when the group became empty. So it deletes recent commits of consumers that have
+        switched to `assign`.
         """
         if self.is_empty and self.protocol_type is not None and self.current_state_timestamp_ms is not None:
             return max(commit_timestamp_ms, self.current_state_timestamp_ms)
@@ -254,7 +259,10 @@ class ClassicGroup:
     # ---- request validation
 
     def check_classic_join(self) -> None:
-        """Accepts every member; `supports` checks the protocols."""
+        """Does nothing, because a classic group is always open to classic members.
+
+        Their protocols are checked by `supports`.
+        """
 
     def check_commit(self, member: MemberIdentity, api_version: int, partitions: Iterable[TopicPartition]) -> None:
         if member.epoch < 0 and self.is_empty:
@@ -342,7 +350,10 @@ class ClassicGroup:
     # ---- members
 
     def find_sender(self, member_id: str, group_instance_id: str | None) -> ClassicMember | None:
-        """Returns the member that a JoinGroup comes from, or the static member that its sender replaces."""
+        """Returns the member that sent a JoinGroup, or None if it is unknown.
+
+        A restarted static member sends no member id. The result is then the old member with the same instance id.
+        """
         if not member_id and group_instance_id is not None:
             member_id = self.static_members.get(group_instance_id, "")
         return self.members.get(member_id)
@@ -413,7 +424,10 @@ class ClassicGroup:
         return new
 
     def elect_joined_leader(self) -> bool:
-        """Makes sure that the leader is a member that has rejoined, choosing another if needed. False if none has."""
+        """Makes sure that the group's leader is a member that has rejoined, and chooses another leader if needed.
+
+        Returns False if no member has rejoined.
+        """
         leader = None if self.leader_id is None else self.members[self.leader_id]
         if leader is None:
             return False

@@ -48,7 +48,7 @@ class ClassicGroups:
         self._settings = settings
         self._is_loaded = False
         self.member_epochs: dict[str, dict[str, int]] = {}
-        """For each consumer group that is being downgraded: the epochs of its members."""
+        """The member epochs of each consumer group that is being downgraded, by group id and then by member id."""
         self.rebalances = ClassicRebalancer(self.groups, settings, timers, counters, has_all_offsets)
         self.growth = GrowthRebalances(self.groups, self.rebalances, topics, timers, uncommitted, has_due_commits)
         waiting = WaitingJoins(self.rebalances, timers)
@@ -71,7 +71,10 @@ class ClassicGroups:
             self._open(group, timestamp_ms)
 
     def replay_simple(self, group_id: str) -> None:
-        """Creates a group without members, unless it exists, because an offset of it is being replayed."""
+        """Creates a classic group without members, if the group does not exist yet.
+
+        Called when one of the group's offsets is replayed.
+        """
         self._group_for_replay(group_id)
 
     def _group_for_replay(self, group_id: str) -> ClassicGroup:

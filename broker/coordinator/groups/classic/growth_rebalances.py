@@ -1,4 +1,4 @@
-"""Rebalances a stable classic group of consumers if its leader does not assign the new partitions of its topics.
+"""Rebalances a classic group when its topics get new partitions and the group's leader fails to assign them.
 
 In the classic protocol, the group's leader has to notice new partitions. That can fail in three ways. A static leader
 that rejoins with an old JoinGroup version is not told that it is the leader (KAFKA-13435). After a downgrade from a
@@ -41,7 +41,7 @@ SCAN_KEY: Final = ("scan-grown-topics",)
 
 @dataclass(slots=True)
 class _Wait:
-    """How long a generation of a group has been stable with new partitions unassigned."""
+    """Tracks how long a stable generation of a group has left new partitions unassigned."""
 
     group: ClassicGroup
     generation_id: int
@@ -51,7 +51,7 @@ class _Wait:
 
 
 class GrowthRebalances:
-    """Watches the classic groups of one shard whose topics have more partitions than `ClassicGroup.checked_sizes`."""
+    """Watches one shard's classic groups, and rebalances those that leave newly added partitions unassigned."""
 
     def __init__(
         self,
@@ -93,7 +93,10 @@ class GrowthRebalances:
         return NOTHING
 
     def on_opened(self, group: ClassicGroup) -> None:
-        """Checks a group that was loaded or downgraded. Partitions above the highest assigned one count as new."""
+        """Starts watching a group that was just loaded or downgraded.
+
+        In each topic, the partitions above the highest assigned one are treated as new.
+        """
         assigned = _find_assigned(group) if group.subscribed_topics else None
         if assigned is not None:
             topics = group.subscribed_topics or ()
@@ -113,9 +116,9 @@ class GrowthRebalances:
         return NOTHING
 
     def _check(self, group_id: str, now_ms: int) -> CoordinatorResult[None]:
-        """Checks a watched group, and stops watching if its new partitions are assigned.
+        """Checks whether a watched group has assigned its new partitions.
 
-        Otherwise waits or rebalances.
+        If it has, the group is no longer watched. If not, this either waits longer or starts a rebalance.
         """
         wait = self._waits.pop(group_id)
         group = wait.group
@@ -159,11 +162,14 @@ class GrowthRebalances:
     def _protect_positions(
         self, wait: _Wait, assigned: Mapping[str, set[int]], now_ms: int
     ) -> CoordinatorResult[None] | None:
-        """Delays a rebalance that would reset the members' positions in partitions without a committed offset.
+        """Delays a rebalance while some assigned partitions have no committed offset. Returns None once the group may
+        rebalance.
 
-        It commits the start offset of such partitions if they are empty, and waits for the group's own commits in the
-        others. Returns None once the group may rebalance. A group that has never committed gets no offsets, because it
-        would rewind to them at every restart.
+        A rebalance would reset the members' positions in those partitions. For an empty partition, this method commits
+        the start offset. For a partition with records, it waits for the group's own commit.
+
+        Nothing is committed for a group that has never committed itself, because that group would rewind to these
+        offsets at every restart.
         """
         group, uncommitted = wait.group, self._uncommitted
         if group.protocol_name == COOPERATIVE_ASSIGNOR or not uncommitted.has_commits(group.group_id):

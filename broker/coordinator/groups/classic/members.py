@@ -3,10 +3,10 @@
 The fields of GroupMetadataValue are persistent; `awaiting_join`, `awaiting_sync` and `is_new` are soft state.
 Counterpart: ClassicGroupMember.
 
-Of the metadata that consumers send to one another, the coordinator reads only the subscribed topics and the assigned
-and owned partitions: offsets of topics in use neither expire nor can be deleted, and every partition needs an owner.
-All versions of that metadata begin with the fields of version 0, so only those fields are parsed where they are enough.
-Counterpart: ConsumerProtocol.
+The coordinator reads only part of the metadata that consumers send to one another. It needs the subscribed topics,
+because offsets of topics in use must not expire or be deleted. It needs the assigned and owned partitions, to check
+that every partition has an owner. All versions of the metadata begin with the fields of version 0, so it is parsed as
+version 0 where those fields are enough. Counterpart: ConsumerProtocol.
 """
 
 from __future__ import annotations
@@ -107,8 +107,12 @@ class ClassicMember:
 
     @property
     def has_satisfied_heartbeat(self) -> bool:
-        """Whether the member counts as alive without heartbeats, because it waits for a response. New members may time
-        out even then: they do not know their id yet, and would join again under another."""
+        """Whether the member counts as alive without heartbeats, because it is waiting for a JoinGroup or SyncGroup
+        response.
+
+        This is never true for a new member. A new member does not know its id yet, so a retry would join under another
+        id, and the first id must be able to time out.
+        """
         return not self.is_new and (self.awaiting_join is not None or self.awaiting_sync is not None)
 
     @property
@@ -125,7 +129,10 @@ class ClassicMember:
         return next((name for name in self.protocol_names if name in candidates), None)
 
     def described(self, protocol_name: str | None) -> DescribeGroupsResponse.DescribedGroupMember:
-        """Describes the member with its metadata for a protocol, or without if the group has chosen no protocol yet."""
+        """Returns the member's entry for DescribeGroups, with its metadata for `protocol_name`.
+
+        If the group has not chosen a protocol yet (None), the entry has no metadata.
+        """
         return DescribeGroupsResponse.DescribedGroupMember(
             member_id=self.member_id,
             group_instance_id=self.group_instance_id,
@@ -142,8 +149,11 @@ def shares_protocol(names: Iterable[str], others: Collection[Collection[str]]) -
 
 
 def validates_positions(metadata: bytes | None) -> bool:
-    """Whether the consumer checks its positions against leader epochs (KIP-320). No field says so, but the clients that
-    send version 3 of the subscription do: Java, librdkafka and franz-go. Sarama sends up to version 2, and does not."""
+    """Whether the consumer that sent this subscription checks its positions against leader epochs (KIP-320).
+
+    No field says so, so the subscription's version is used instead. Java, librdkafka and franz-go send version 3, and
+    do check. Sarama sends at most version 2, and does not check.
+    """
     return metadata is not None and len(metadata) >= _VERSION.size and _VERSION.unpack_from(metadata)[0] >= 3
 
 

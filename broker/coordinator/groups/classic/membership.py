@@ -1,9 +1,9 @@
 """The requests of the classic membership protocol: JoinGroup, SyncGroup, Heartbeat, LeaveGroup.
 
-JoinGroup and SyncGroup are answered through the `reply` that comes with them, perhaps much later and from another
-event; their operations return only records. Expected refusals are replies, too. Counterpart: GroupMetadataManager's
-classicGroupJoin and what follows it; KIP-345 (static members), KIP-394 (MEMBER_ID_REQUIRED), KIP-814 (skipped
-assignment), KIP-559 (protocol type and name in SyncGroup).
+JoinGroup and SyncGroup come with a `reply` callback, which may be called much later, while another request or a timer
+is handled. So the methods for these two requests return only records. Expected errors are also sent through `reply`.
+Counterpart: classicGroupJoin and the related methods of GroupMetadataManager; KIP-345 (static members), KIP-394
+(MEMBER_ID_REQUIRED), KIP-814 (skipped assignment), KIP-559 (protocol type and name in SyncGroup).
 """
 
 from __future__ import annotations
@@ -193,8 +193,8 @@ class Membership:
         """Starts or continues a rebalance for a member that has just been given an id.
 
         If the log has this static member under an old id, the new id is written to the log before it is sent to the
-        member. Otherwise a coordinator that took over before the end of the rebalance would fence the member, as Kafka
-        does.
+        member. Otherwise, if the coordinator failed over during the rebalance, the new coordinator would know only the
+        old id, and would fence the member. That happens in Kafka.
         """
         record = renaming_record(group, member, self._settings.group_value_version)
         if record is None:
@@ -262,7 +262,7 @@ class Membership:
     ) -> CoordinatorResult[None]:
         """Handles the JoinGroup of a restarted static member, which takes its old place under a new member id.
 
-        No other member notices that, unless the assignment is outdated.
+        This causes no rebalance, unless the group's assignment is outdated.
         """
         leader_before = group.leader_id
         member = group.replace_static(instance_id, old_id, new_id)
@@ -446,9 +446,11 @@ class Membership:
 
 
 def _is_compatible(group: ClassicGroup, sender: ClassicMember | None, request: JoinGroupRequest) -> bool | None:
-    """Whether the request shares a protocol with all other members. None if that depends on unknown protocols.
+    """Whether the JoinGroup request shares a protocol with all other members. Returns None if that cannot be decided,
+    because some members' protocols are unknown.
 
-    The sender's earlier protocols do not count, because the request replaces them."""
+    The sender's earlier protocols do not count, because the request replaces them.
+    """
     names = [each.name for each in request.protocols]
     if group.supports(request.protocol_type, names):
         return True
@@ -461,7 +463,7 @@ def _is_compatible(group: ClassicGroup, sender: ClassicMember | None, request: J
 
 
 def _when_committed(group: ClassicGroup, reply: Callable[[ErrorCode], None]) -> CoordinatorResult[None]:
-    """Replies once the group's current generation is committed to the log, whereas Kafka replies at once.
+    """Replies once the group's current generation is committed to the log. Kafka replies at once.
 
     Just after a failover, the generation may still be uncommitted. If this coordinator then failed too, the next
     coordinator could reuse the generation number.

@@ -36,8 +36,8 @@ REASON_MAX: Final = 500
 RESET_WAIT_MS: Final = 3000
 """How long a join phase is extended so that the members' offset resets can finish.
 
-It is twice the time that librdkafka needs to repeat a reset at an Apache Kafka leader: two fetches and a backoff, of
-500 ms each.
+librdkafka needs 1,500 ms to retry a reset against an Apache Kafka leader: two fetches and a backoff, of 500 ms each.
+This is twice that time.
 """
 
 
@@ -128,10 +128,12 @@ class ClassicRebalancer:
     def reload_offsets(self, group: ClassicGroup, reason: str, now_ms: int) -> CoordinatorResult[None]:
         """Starts a rebalance so that members with invalid positions read the committed offsets again.
 
-        The members may be in the middle of an offset reset. librdkafka retries a reset that a rebalance has
-        interrupted, and if it already has its partitions back, it skips to the end of the log. So the join phase is
-        extended until the resets are over. It is not extended if a partition has no committed offset, because that
-        partition starts at the log's end and would miss the records produced during the wait.
+        The members may be in the middle of an offset reset (`auto.offset.reset`). librdkafka retries a reset that a
+        rebalance has interrupted. If the retry comes after the member has its partitions back, the member skips to the
+        end of the log. So the join phase is extended until the resets are over.
+
+        The phase is not extended if some partition has no committed offset. Such a partition starts at the log's end,
+        so the group would miss the records produced during the wait.
         """
         group.awaits_resets = True
         return self.prepare_rebalance(group, reason, now_ms)

@@ -44,9 +44,10 @@ def group_metadata_record(group: ClassicGroup, assignments: Mapping[str, bytes],
 
 
 def replacement_record(group: ClassicGroup, version: int) -> CoordinatorRecord:
-    """Makes the record of a stable group in which a static member has a new id. If the assignment is outdated, the
-    record keeps the static members' old subscriptions, so that the next coordinator also notices that they have
-    changed.
+    """Makes the record of a stable group in which a static member has a new id.
+
+    If the assignment is outdated, the record keeps the old subscriptions of the static members. After a failover, the
+    new coordinator can then still detect that a subscription has changed.
     """
     record = group_metadata_record(group, {each.member_id: each.assignment for each in group.members.values()}, version)
     if group.outdated_reason is not None and group.stored is not None:

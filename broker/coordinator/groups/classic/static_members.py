@@ -1,11 +1,11 @@
 """Decides whether the assignment of a stable group is still current when one of its static members returns.
 
 Only consumers' topics and partitions are compared. The rest of a subscription changes with every restart: the owned
-partitions, the generation, and the user data of sticky assignors and of Kafka Streams. Metadata that cannot be read
-proves nothing, and causes no rebalance.
+partitions, the generation, and the user data of sticky assignors and of Kafka Streams. Metadata that cannot be parsed
+causes no rebalance.
 
-Apache Kafka compares only the protocol's name (KAFKA-12759), so there nobody reads a topic that the restarted consumer
-newly subscribes to, or a partition that was added while the group's leader was down.
+Apache Kafka compares only the protocol's name (KAFKA-12759). So in Kafka, nobody reads a topic that the restarted
+consumer has added to its subscription. The same goes for a partition that was added while the group's leader was down.
 """
 
 from __future__ import annotations

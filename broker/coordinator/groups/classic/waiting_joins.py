@@ -1,9 +1,10 @@
 """Delays a JoinGroup until the coordinator knows whether its sender shares an assignor with the group.
 
 The log stores only the protocol that a group has chosen, not the others that each member supports. So after a reload, a
-member that lacks the chosen one may still be compatible. Apache Kafka rejects it with INCONSISTENT_GROUP_PROTOCOL,
-which is fatal for clients. Here the group rebalances, which makes the members send their protocols again. The sender
-stays outside the group until then, so it can never cause a running member to be rejected.
+joining member that lacks the chosen protocol may still share another one with all members. Apache Kafka rejects it with
+INCONSISTENT_GROUP_PROTOCOL, which is fatal for clients. Here the group rebalances, which makes the members send their
+protocols again. The joining member stays outside the group until they have, so it can never cause a running member to
+be rejected.
 """
 
 from __future__ import annotations

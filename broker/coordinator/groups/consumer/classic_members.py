@@ -1,8 +1,8 @@
 """Members that use the classic protocol, in a consumer group: JoinGroup, SyncGroup, Heartbeat and LeaveGroup.
 
-For such a member an epoch is a generation. It is told to rejoin when its assignment changes, and gets its partitions by
-SyncGroup. It is never the leader, because the coordinator computes the assignment. Counterparts:
-classicGroupJoinToConsumerGroup and its neighbours in GroupMetadataManager; KIP-848.
+A classic member sees its member epoch as the generation id. When its assignment changes, the member is told to rejoin,
+and then gets its partitions from SyncGroup. It is never the leader, because the coordinator computes the assignment.
+Counterparts: classicGroupJoinToConsumerGroup and its neighbours in GroupMetadataManager; KIP-848.
 """
 
 from __future__ import annotations
@@ -73,8 +73,8 @@ class ClassicMembers:
         self._check_protocols(group, request)
 
     def _check_protocols(self, group: ConsumerGroup, request: JoinGroupRequest) -> None:
-        """Checks that a JoinGroup shares a protocol with all other classic members, as a downgrade needs. Raises
-        ApiError.
+        """Raises ApiError unless the JoinGroup shares a protocol with all other classic members. A later downgrade to a
+        classic group needs such a common protocol.
 
         If the answer depends on members whose protocols are not all known, the error is retriable, and those members
         are told to rejoin so that they send their protocols.
@@ -176,7 +176,8 @@ class ClassicMembers:
     ) -> tuple[ConsumerMember, ConsumerMember | None]:
         """Finds or creates the sender of a JoinGroup.
 
-        Returns its state before this request, and the member that the group has stored for it (None if it is new).
+        Returns a pair: the member's state before this request, and the group's stored member for this sender (None if
+        the sender is new). For a restarted static member, the first has the new id and the second has the old id.
         """
         instance_id = request.group_instance_id
         holder = None if instance_id is None else group.static_member(instance_id)
@@ -235,8 +236,8 @@ class ClassicMembers:
     def _needs_assignment(self, group: ConsumerGroup) -> bool:
         """Whether a new assignment is due in a group that has only classic members.
 
-        Normally a consumer-protocol heartbeat triggers the assignment. Without one, Kafka leaves new partitions
-        unassigned until a member joins.
+        Normally a heartbeat of the consumer protocol triggers the assignment, but classic members send none. In such a
+        group, Kafka leaves new partitions unassigned until a member joins.
         """
         return group.classic_count == len(group.members) and self._is_assignment_stale(group)
 
@@ -290,7 +291,8 @@ def _join_response(member: ConsumerMember) -> JoinGroupResponse:
 
 
 def _is_rebalancing(group: ConsumerGroup, member: ConsumerMember) -> bool:
-    """Whether the member must rejoin, to revoke partitions or to receive released ones."""
+    """Whether a classic member must rejoin, either to revoke partitions or to receive partitions that other members
+    have released."""
     if member.epoch < group.assignment_epoch or member.state is MemberState.UNREVOKED_PARTITIONS:
         return True
     if member.state is not MemberState.UNRELEASED_PARTITIONS:

@@ -1,4 +1,4 @@
-"""A consumer group (KIP-848): its hard state, and the validation of its offset requests.
+"""A consumer group (KIP-848): the state that is stored in the log, and the validation of its offset requests.
 
 Only `put` and `remove` change the members, during replay. Derived state is kept alongside: the owner of each partition,
 and member counts per topic, pattern, assignor and classic protocol. A partition is not assigned while another member
@@ -55,7 +55,8 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         """The number of members that use the classic protocol."""
         self.classic_protocols = ReferenceCounts()
         self.with_all_protocols: set[str] = set()
-        """The classic members whose protocols this coordinator has seen in a JoinGroup. Not stored."""
+        """The ids of the classic members whose full list of protocols is known, because this coordinator has seen their
+        JoinGroup. Kept only in memory."""
         self.asks_for_protocols = False
         """Whether classic members must rejoin, so that the coordinator learns all their protocols. Not stored."""
         self.has_partition_metadata = False
@@ -194,8 +195,10 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         return frozenset(names)
 
     def renamed(self, member: ConsumerMember, member_id: str, new: list[CoordinatorRecord]) -> ConsumerMember:
-        """Returns a rejoining static member under its new id. The records added to `new` preserve its target
-        assignment."""
+        """Returns a copy of a restarted static member with its new id.
+
+        Also appends to `new` the records that move its target assignment to that id.
+        """
         logger.info("group %s: static member %s is back as %s", self.group_id, member.instance_id, member_id)
         back = replace(member, member_id=member_id, epoch=JOINING_EPOCH, previous_epoch=JOINING_EPOCH)
         new += RECORDS.replacement_records(self.group_id, member.member_id, back, self.target.get(member.member_id, {}))
@@ -235,7 +238,10 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
     # ---- request validation
 
     def check_classic_join(self) -> None:
-        """Accepts every member. If the group has members, `ClassicMembers` handles the request."""
+        """Does nothing, because a consumer group is always open to classic members.
+
+        If the group has members, `ClassicMembers` handles the JoinGroup.
+        """
 
     def _is_classic(self, member: ConsumerMember) -> bool:
         return member.classic is not None

@@ -32,7 +32,8 @@ from protocol.messages.consumer_protocol import ConsumerProtocolAssignment, Cons
 from protocol.versioned import decode_versioned, encode_versioned
 
 BUILT_IN_ASSIGNORS: Final = frozenset({"range", "roundrobin", "sticky", "cooperative-sticky"})
-"""The assignors that work without the user data of their assignments, which an upgrade drops."""
+"""The client-side assignors whose groups can be upgraded. An upgrade drops the user data of assignments, and these
+assignors do not need it."""
 OUTDATED_HASH: Final = 0
 """A metadata hash that matches no real topics, which forces a new group epoch and a new assignment."""
 
@@ -155,7 +156,9 @@ def downgrade_records(
 ) -> list[CoordinatorRecord]:
     """Returns the records that replace a consumer group with a classic group of these members.
 
-    Without `stable_ms` the record says that a rebalance is due; see `ClassicGroup.is_rebalance_due`."""
+    `stable_ms` is the time at which the classic group becomes stable. With None, the group is stored as needing a
+    rebalance (see `ClassicGroup.is_rebalance_due`).
+    """
     classic = ClassicGroup(group.group_id, 0)
     classic.generation_id, classic.current_state_timestamp_ms = group.epoch, stable_ms
     for member in members:

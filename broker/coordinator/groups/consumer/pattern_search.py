@@ -1,4 +1,4 @@
-"""Resolves the regular expressions of members to topics, a few names at a time.
+"""Finds the topics that match the regular expressions to which members subscribe, checking a few topic names at a time.
 
 All expressions of a group are resolved together, so that its members rebalance only once. This happens for a new
 expression, after topics are created, and periodically. Topics that the triggering member is not authorized to see are
@@ -61,7 +61,11 @@ class PatternSearches:
                 ) from error
 
     def begin_if_due(self, group: ConsumerGroup, pattern: str, hidden: Hidden, now_ms: int) -> None:
-        """Starts matching the group's patterns against all topics, if that is due. `pattern` is the requester's."""
+        """Starts matching the group's regular expressions against all topics, if an expression is new or a refresh is
+        due.
+
+        `pattern` is the expression of the member that sent the request, or empty if it has none.
+        """
         group_id = group.group_id
         is_needed = bool(pattern or group.pattern_subscribers) and group_id not in self._running
         if is_needed and ((pattern and pattern not in group.patterns) or self._is_due(group, now_ms)):

@@ -1,8 +1,8 @@
 """Rebalances a consumer group on a member's request: bumps the group epoch, computes a new target assignment, and
 reconciles the member.
 
-Nothing here changes a group. It creates the records that do, and all records of a request form one batch. Counterpart:
-the consumer half of GroupMetadataManager, TargetAssignmentBuilder.
+This module does not change a group directly. It creates records, which change the group when they are replayed. All
+records of a request form one batch. Counterpart: the consumer half of GroupMetadataManager, TargetAssignmentBuilder.
 """
 
 from __future__ import annotations
@@ -92,7 +92,8 @@ class ConsumerRebalancer:
         return member
 
     def is_up_to_date(self, group: ConsumerGroup, member: ConsumerMember) -> bool:
-        """Whether the member has its target assignment, and that is for the current epoch and topics."""
+        """Whether the member has reached its target assignment, and that target was computed for the current group
+        epoch and topics."""
         return (
             group.assignment_epoch >= group.epoch
             and member.is_reconciled_to(group.assignment_epoch)

@@ -2,7 +2,7 @@
 
 First the member revokes the partitions that are moving to others, and stays in its epoch until it confirms that. Then
 it advances to the target assignment's epoch and receives the partitions that no other member owns. It receives the rest
-as the others release them. Pure. Counterpart: CurrentAssignmentBuilder.
+as the others release them. The functions have no side effects. Counterpart: CurrentAssignmentBuilder.
 """
 
 from __future__ import annotations

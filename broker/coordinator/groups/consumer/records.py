@@ -1,6 +1,6 @@
 """The records of consumer groups in `__consumer_offsets`: from members to records, and back.
 
-Topics and partitions are in order, so that equal assignments make equal records. Counterparts:
+Topics and partitions are sorted, so that equal assignments make equal records. Counterparts:
 GroupCoordinatorRecordHelpers, and the builder of ConsumerGroupMember.
 """
 
@@ -75,7 +75,10 @@ def partition_metadata_tombstone(group_id: str) -> CoordinatorRecord:
 
 
 def group_tombstones(group_id: str, member_ids: Iterable[str], patterns: Iterable[str]) -> list[CoordinatorRecord]:
-    """Tombstones for a whole group. Apache Kafka does not load a log in which they come in another order."""
+    """Returns the tombstones that delete a whole group.
+
+    Their order matters: Apache Kafka fails to load a log that has them in another order.
+    """
     members = list(member_ids)
     return [
         *(_record(ConsumerGroupCurrentMemberAssignmentKey(group_id=group_id, member_id=each)) for each in members),
@@ -185,7 +188,10 @@ def with_assignment(member: ConsumerMember, value: ConsumerGroupCurrentMemberAss
 
 
 def _owned_partitions(listed: Iterable[Any], member_epoch: int) -> OwnedPartitions:
-    """Reads a record's partitions with their assignment epochs. Before Kafka 4.3, the member epoch stands in."""
+    """Reads a record's partitions, each with the epoch in which it was assigned.
+
+    Records from before Kafka 4.3 lack these epochs, so `member_epoch` is used instead.
+    """
     owned = {}
     for each in listed:
         epochs = each.assignment_epochs

@@ -30,7 +30,10 @@ class ConsumerRequests:
     def heartbeat(
         self, client: ClientInfo, request: ConsumerGroupHeartbeatRequest, hidden: Hidden
     ) -> ResultOrFuture[ConsumerGroupHeartbeatResponse]:
-        """Handles a ConsumerGroupHeartbeat. `hidden` returns which of some topics the sender may not describe."""
+        """Handles a ConsumerGroupHeartbeat.
+
+        `hidden` takes topic names, and returns those that the sender is not authorized to describe.
+        """
         if not self._shards.is_active:
             return ConsumerGroupHeartbeatResponse(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE)
         try:

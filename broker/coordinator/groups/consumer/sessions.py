@@ -1,7 +1,7 @@
 """The sessions of the members of consumer groups, and the downgrade when only classic members remain.
 
-A classic member has its own session timeout. It has two deadlines in place of the revocation deadline: it must send
-JoinGroup when it is told to, and SyncGroup after that.
+A classic member has its own session timeout. It has no deadline for revoking partitions. Instead it has one deadline
+for sending JoinGroup after it is told to rejoin, and another for the SyncGroup that follows.
 """
 
 from __future__ import annotations
@@ -44,10 +44,8 @@ class ConsumerSessions(MemberSessions[ConsumerGroup, ConsumerMember]):
         super().__init__(groups, topics, settings, timers)
         self._member_epochs = member_epochs
         self._joining: set[tuple[str, str]] = set()
-        """The (group id, member id) of each classic member that was told to rejoin.
-
-        Repeating that gives no more time.
-        """
+        """The (group id, member id) of each classic member that was told to rejoin. Telling a member again does not
+        extend its deadline."""
 
     def _session_timeout_ms(self, group_id: str, member: ConsumerMember) -> int:
         return (member.classic or self._settings.timings(group_id)).session_timeout_ms

@@ -64,7 +64,10 @@ class Subscription(Protocol):
 
 
 def subscribers_by_topic(members: Iterable[Subscription]) -> dict[Uuid, Sequence[str]]:
-    """Returns the ids of the subscribers in the order of `members`. Topics with the same subscribers share one list."""
+    """Returns the ids of each topic's subscribers, in the order of `members`.
+
+    Topics with the same subscribers share one list object.
+    """
     subscriptions: dict[frozenset[Uuid], int] = {}
     numbered = [(subscriptions.setdefault(member.topics, len(subscriptions)), member.member_id) for member in members]
     numbers: dict[Uuid, list[int]] = {}

@@ -64,15 +64,19 @@ class CommittingGroup(GroupWithEpochs[E, T]):
         return True
 
     def retained_since_ms(self, commit_timestamp_ms: int) -> int:
-        """Returns when an offset's retention began: at its commit, or when the group became empty if that was later.
+        """Returns the time from which an offset's retention counts: its commit, or the moment when the group became
+        empty, whichever is later.
 
-        Classic groups do the same. Kafka uses only the offset's age, so the offsets of idle topics could expire before
-        the applications are back.
+        Classic groups use the same rule. Kafka uses only the offset's age, so the offsets of an idle topic could expire
+        while the application is briefly stopped.
         """
         return max(commit_timestamp_ms, self.recorded_ms) if self.is_empty else commit_timestamp_ms
 
     def check_delete_offsets(self) -> None:
-        """Accepts every request; `is_subscribed_to` protects the topics in use."""
+        """Does nothing, because OffsetDelete is allowed in every state of the group.
+
+        `is_subscribed_to` protects the offsets of topics in use.
+        """
 
     def check_commit(self, member: MemberIdentity, api_version: int, partitions: Iterable[TopicPartition]) -> None:
         if member.epoch < 0 and self.is_empty:

@@ -28,7 +28,7 @@ class MemberState(IntEnum):
     UNREVOKED_PARTITIONS = 1
     UNRELEASED_PARTITIONS = 2
     UNKNOWN = 127
-    """A state that a later release has written."""
+    """A member state that this release does not know, because a newer release wrote it."""
 
     @classmethod
     def _missing_(cls, value: object) -> MemberState:

@@ -1,5 +1,5 @@
-"""The common base of consumer, share and streams groups: their epochs, members, and target assignment. All of it is
-hard state, which only records change.
+"""The common base of consumer, share and streams groups: their epochs, members, and target assignment. All of this
+state is stored in the log, and changes only when records are replayed.
 
 Any change to the subscriptions or the topics bumps the group epoch. Then an assignor computes the target assignment for
 that epoch. Each member converges to it independently, through its heartbeats.
@@ -120,7 +120,10 @@ class GroupWithEpochs(Generic[E, T]):
         return member
 
     def may_assign(self, now_ms: int, interval_ms: int) -> bool:
-        """Whether `interval_ms` has passed since the last assignment. A clock that was set back causes no wait."""
+        """Whether `interval_ms` has passed since the last assignment.
+
+        Also true if the clock has been set back since then.
+        """
         return not (self.assigned_ms and 0 <= now_ms - self.assigned_ms < interval_ms)
 
     def hard_state(self) -> tuple[object, ...]:

@@ -52,7 +52,7 @@ class MemberSessions(Generic[G, E]):
         raise NotImplementedError
 
     def open(self, group_id: str, member: E) -> None:
-        """Starts the deadlines of a member that is new to this coordinator."""
+        """Starts the session timer and any other deadline of a member that this coordinator has not tracked before."""
         self.prolong(group_id, member)
         self.await_revocation(group_id, member)
 
@@ -103,7 +103,10 @@ class MemberSessions(Generic[G, E]):
     def _set_deadline(
         self, name: str, group_id: str, member_id: str, timeout_ms: int, reason: str, epoch: int | None = None
     ) -> None:
-        """Schedules a member's removal after a timeout. With `epoch`, only if it is then still in that epoch."""
+        """Schedules a member's removal after a timeout.
+
+        If `epoch` is given, the member is removed only if it is still in that epoch when the timeout expires.
+        """
 
         def expire(now_ms: int) -> CoordinatorResult[None]:
             group = self._groups.get(group_id)

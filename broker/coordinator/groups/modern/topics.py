@@ -2,8 +2,8 @@
 
 A group records a hash of the topics that it uses: their ids, their partitions, and the racks of the replicas. If the
 hash of the current metadata differs, the group needs a new assignment. The hash is Apache Kafka's, so that a group
-keeps its assignment when its coordinator moves between the two programs. Counterparts: CoordinatorMetadataImage,
-computeGroupHash and computeTopicHash of Utils; KIP-1101.
+keeps its assignment when its coordinator moves between an Apache Kafka broker and this one. Counterparts:
+CoordinatorMetadataImage, computeGroupHash and computeTopicHash of Utils; KIP-1101.
 """
 
 from __future__ import annotations

@@ -32,8 +32,8 @@ logger = logging.getLogger(__name__)
 SHORT_INTERVAL_MS: Final = 500
 """The heartbeat interval for a member that is waiting for its first partitions.
 
-Kafka uses the normal interval, during which the member is idle. The value cannot be lower, because one of Kafka's tests
-expects that a member has no share session right after its first poll.
+Kafka uses the normal interval, so the member sits idle for longer. The value cannot be lower, because one of Kafka's
+tests expects that a member has no share session right after its first poll.
 """
 SHORT_INTERVALS_FOR_MS: Final = 3000
 """How long members get the short heartbeat interval while the share coordinator initializes their partitions."""
@@ -148,7 +148,10 @@ class _Heartbeat:
         return after
 
     def _may_assign(self, member: ShareMember) -> bool:
-        """Whether a new target assignment may be computed now. The assignment interval never delays a group's first."""
+        """Whether a new target assignment may be computed now.
+
+        Assignments must be the assignment interval apart, but a group's first assignment never waits.
+        """
         group = self._group
         is_first = not group.covered and bool(_assignable(group, member.topics, self._groups.topics))
         return is_first or group.may_assign(self._now_ms, self._timings.assignment_interval_ms)

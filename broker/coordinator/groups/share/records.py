@@ -82,7 +82,10 @@ def state_partition_metadata_of(value: ShareGroupStatePartitionMetadataValue | N
 
 
 def group_tombstones(group_id: str) -> list[CoordinatorRecord]:
-    """Tombstones for an empty group. Apache Kafka does not load a log in which they come in another order."""
+    """Returns the tombstones that delete an empty group.
+
+    Their order matters: Apache Kafka fails to load a log that has them in another order.
+    """
     kinds = ShareGroupTargetAssignmentMetadataKey, ShareGroupStatePartitionMetadataKey, ShareGroupMetadataKey
     return [CoordinatorRecord(kind(group_id=group_id), None, 0) for kind in kinds]
 

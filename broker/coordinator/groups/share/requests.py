@@ -132,11 +132,16 @@ class ShareRequests:
         return await self._call(dict.fromkeys(keys, ReadSummary()))
 
     async def read_batches(self, summaries: Results) -> Results:
-        """Reads the full share state of each partition, using the stored leader epoch so that nothing changes."""
+        """Reads the full share state of each partition in `summaries`.
+
+        Each read passes the leader epoch from the partition's summary, because a read with a newer epoch would store
+        that epoch and fence the partition's leader.
+        """
         return await self._call({key: Read(summary.leader_epoch) for key, summary in summaries.items()})
 
     async def alter_offsets(self, group_id: str, offsets: Mapping[SharePartitionKey, int]) -> Results:
-        """Sets the start offsets of an empty group, discarding its delivery state there.
+        """Sets the start offsets of a share group that has no members, and discards its delivery state in those
+        partitions.
 
         Creates the group if needed.
         """
@@ -151,7 +156,10 @@ class ShareRequests:
             return results
 
     async def delete_offsets(self, group_id: str, topic_ids: Collection[Uuid]) -> dict[Uuid, StateResult]:
-        """Deletes a group's share state in the given topics, and returns a result for each topic that it knows."""
+        """Deletes a group's share state in the given topics.
+
+        Returns a result by topic id, for the topics in which the group has state.
+        """
         self._check(group_id)
         async with self._lock(group_id):
             return await self._delete_state(group_id, topic_ids)

@@ -1,7 +1,8 @@
 """A share group: its members, and the partitions that have a state at the share coordinator (KIP-932).
 
-Several members may have one partition. So no member waits for another, and each takes its target assignment with its
-next heartbeat. The group has no offsets in `__consumer_offsets`, and never expires. Counterpart: ShareGroup.
+A partition may be assigned to several members at once. So no member waits for another, and each takes its target
+assignment with its next heartbeat. The group has no offsets in `__consumer_offsets`, and never expires. Counterpart:
+ShareGroup.
 """
 
 from __future__ import annotations
@@ -100,8 +101,9 @@ class ShareGroup(ModernGroup[ShareMember]):
     def deletion(self) -> list[CoordinatorRecord]:
         """Returns the group's tombstones. Raises ApiError if it has members, or still has share state.
 
-        `ShareRequests.delete_group` deletes the state first, because a new group with this name would find it. A
-        request that arrived while the shard was loading has skipped that step, so the client must retry it.
+        `ShareRequests.delete_group` deletes the state first, because a new group with this name would find it. That
+        step is skipped if the request arrives while the shard is loading. The client then gets the error from here, and
+        must retry.
         """
         self.check_empty()
         if self.tracked.topic_ids:

@@ -30,7 +30,10 @@ def lacks_state(tracked: StatePartitionMetadata, names: Iterable[str], image: To
 
 
 def begin_initializing(groups: ShareGroups, group_id: str) -> CoordinatorResult[Calls]:
-    """Returns an Initialize call for each partition that may lack share state, which after a load is all of them."""
+    """Returns an Initialize call for each partition of the group that may lack share state.
+
+    After the shard has been loaded, every partition is suspect until it has been verified once.
+    """
     group, image = groups.group(group_id), groups.topics.image
     initialized = group.tracked.only(image.by_id).initialized
     topic_ids = groups.topics.ids(group.topics).union(initialized)

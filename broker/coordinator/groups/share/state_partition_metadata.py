@@ -1,7 +1,8 @@
 """The partitions of a share group that have, or may have, a state at the share coordinator.
 
-The group records its intention before it calls the share coordinator, and the result afterwards. So it knows every
-state that it has to delete, wherever a failure has stopped the work. Counterpart: ShareGroupStatePartitionMetadataInfo.
+The group records its intention before it calls the share coordinator, and the result afterwards. So even if a failure
+interrupts the call, the group knows every partition whose state it may later have to delete. Counterpart:
+ShareGroupStatePartitionMetadataInfo.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""StreamsGroupHeartbeat, the one request of the streams protocol: by it members join, stay, and leave.
+"""Handles StreamsGroupHeartbeat, with which members of streams groups join, stay and leave.
 
-A request has all its records in one batch. Counterpart: streamsGroupHeartbeat of GroupMetadataManager.
+All records of a request are written as one batch. Counterpart: streamsGroupHeartbeat of GroupMetadataManager.
 """
 
 from __future__ import annotations
@@ -65,7 +65,8 @@ class _MemberUpdate(NamedTuple):
     """A member before and after its request."""
 
     known_as: str
-    """The member's id in the group so far. It differs from the new id for a static member that has returned."""
+    """The id under which the group knew the member before this request. For a restarted static member, this is its old
+    id."""
     before: StreamsMember
     after: StreamsMember
 
@@ -216,7 +217,10 @@ class StreamsHeartbeats:
 
 
 def _topology(group: StreamsGroup, request: Request, new: list[CoordinatorRecord]) -> Topology:
-    """Returns the group's topology, storing the sender's if it has none. A member with an older one may still join."""
+    """Returns the group's topology. If the group has none yet, the sender's topology is stored and returned.
+
+    A member with an older topology than the group's may still join.
+    """
     if request.topology is None:
         if group.topology is None:
             raise ApiError(ErrorCode.FENCED_MEMBER_EPOCH, "The group has no topology. The member must join again.")
@@ -231,7 +235,10 @@ def _topology(group: StreamsGroup, request: Request, new: list[CoordinatorRecord
 
 
 def _reason(group: StreamsGroup, step: _MemberUpdate) -> str | None:
-    """Returns why this request bumps the group epoch, or None. A static member that merely returns bumps nothing."""
+    """Returns the reason why this request bumps the group epoch, or None if it does not.
+
+    A static member that rejoins unchanged causes no bump.
+    """
     known_as, before, after = step
     if known_as not in group.members:
         return f"{after.client_id} joins"

@@ -5,12 +5,14 @@
     copartition group   Topics that are joined must have equally many partitions. Repartition topics among them adapt.
     changelog topic     It has a partition for each task of its subtopology.
 
-Whenever Apache Kafka can compute the partition counts, this module computes the same ones, because each must accept the
-topics that the other has created. To size a join of repartition topics, Kafka considers all repartition topics with an
-explicit partition count, even those that the join does not read. It fails if their counts differ from each other or
-from the existing topics. In that case this module considers only the join's own topics, as the classic protocol does.
+Whenever Apache Kafka can compute the partition counts, this module computes the same ones. That way, this broker and
+Kafka accept each other's internal topics. To size a join of repartition topics, Kafka considers all repartition topics
+with an explicit partition count, even those that the join does not read. It fails if their counts differ from each
+other or from the existing topics. In that case this module considers only the join's own topics, as the classic
+protocol does.
 
-Pure. Counterparts: InternalTopicManager, RepartitionTopics, CopartitionedTopicsEnforcer, ChangelogTopics.
+The functions have no side effects. Counterparts: InternalTopicManager, RepartitionTopics, CopartitionedTopicsEnforcer,
+ChangelogTopics.
 """
 
 from __future__ import annotations
@@ -124,8 +126,11 @@ def _copartition_groups(subtopologies: Collection[Subtopology]) -> Iterator[set[
 
 
 def _common_count(group: set[str], internal: set[str], fixed: Collection[str], counts: Mapping[str, int]) -> int:
-    """Returns the number of partitions for the topics of a copartition group. Its source topics decide. If it has none,
-    the repartition topics in `fixed` decide, and else the widest topic does."""
+    """Returns the partition count that all topics of a copartition group must have.
+
+    This is the count of the group's source topics. If the group has no source topic, it is the count of the repartition
+    topics in `fixed`. If `fixed` is empty too, it is the highest count in the group.
+    """
     deciding = group - internal or fixed
     if not deciding:
         return max(counts[topic] for topic in group)

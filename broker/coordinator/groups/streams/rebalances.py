@@ -41,7 +41,7 @@ _TOO_SOON: Final = Status(
 
 
 class RebalanceContext(NamedTuple):
-    """A group with everything that its assignment depends on, as of now."""
+    """A streams group, together with the current values of everything that its assignment depends on."""
 
     group: StreamsGroup
     topology: Topology

@@ -1,9 +1,10 @@
 """Reconciles a member's tasks with its target assignment, one heartbeat at a time.
 
 First the member revokes the tasks that are moving to others, and stays behind the group's epoch until it has done so.
-Then it gets each new task as soon as that is free. No two members run a task at once. No two members of one process
-hold a task in any roles, because they would share its directory. A task that only changes its role stays with the
-member throughout, so that state in memory is not lost. Pure. Counterpart: CurrentAssignmentBuilder.
+Then it gets each new task as soon as that is free. No two members run a task at once. Two members of the same process
+never hold the same task, not even as active and standby, because they would share its state directory. A task that only
+changes its role is not revoked in between, so that its state in memory is not lost. The functions have no side effects.
+Counterpart: CurrentAssignmentBuilder.
 """
 
 from __future__ import annotations
@@ -99,7 +100,8 @@ def _taking(member: StreamsMember, target: TargetAssignment, others: OtherOwners
 
 
 def _with_awaited(granted: Tasks, has: Tasks, wanted: Tasks) -> Tasks:
-    """Returns `granted` plus the member's standby and warm-up copies of the active tasks that it is waiting for."""
+    """Returns `granted` plus some standby and warm-up tasks that the member may keep for now: those that it is waiting
+    to run as active tasks."""
     awaited = wanted.active - granted.active
     return Tasks(granted.active, granted.standby | (has.standby & awaited), granted.warmup | (has.warmup & awaited))
 

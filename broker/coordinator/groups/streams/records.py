@@ -57,7 +57,10 @@ def topology_record(group_id: str, value: StreamsGroupTopologyValue) -> Coordina
 
 
 def group_tombstones(group_id: str) -> list[CoordinatorRecord]:
-    """Tombstones for a group without members. Apache Kafka does not load a log in which the first two are swapped."""
+    """Returns the tombstones that delete a group without members.
+
+    Their order matters: Apache Kafka fails to load a log in which the first two are swapped.
+    """
     keys = StreamsGroupTargetAssignmentMetadataKey, StreamsGroupMetadataKey, StreamsGroupTopologyKey
     return [_record(key(group_id=group_id)) for key in keys]
 
@@ -148,7 +151,10 @@ def with_assignment(member: StreamsMember, value: StreamsGroupCurrentMemberAssig
 def _epochs(
     listed: Iterable[StreamsGroupCurrentMemberAssignmentValue.TaskIds], member_epoch: int
 ) -> Mapping[Task, int]:
-    """Reads the assignment epoch of each task in a record. Kafka 4.1 stored none, so the member epoch stands in."""
+    """Reads the epoch in which each task of a record was assigned.
+
+    Records from Kafka 4.1 lack these epochs, so `member_epoch` is used instead.
+    """
     since: dict[Task, int] = {}
     for each in listed:
         epochs = each.assignment_epochs

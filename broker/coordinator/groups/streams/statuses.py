@@ -1,5 +1,8 @@
-"""The statuses in the response to a heartbeat. They are no errors: the member stays, and its application decides
-whether to wait or to stop. Counterpart: StreamsGroupHeartbeatResponse.Status."""
+"""The statuses in the response to a heartbeat.
+
+A status is not an error: the member stays, and its application decides whether to wait or to stop. Counterpart:
+StreamsGroupHeartbeatResponse.Status.
+"""
 
 from __future__ import annotations
 

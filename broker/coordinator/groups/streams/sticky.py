@@ -1,8 +1,9 @@
 """The sticky assignor: it gives each member an equal share of the tasks, and leaves a task where its state is.
 
 An active task goes to its current member, else to a member with a copy of its state, else to the process with the least
-load. Standby copies of stateful tasks go the same way, and no process gets a task twice. A member keeps tasks only up
-to its share. Tags and racks do not count, as in Apache Kafka 4.4. Pure. Counterpart: StickyTaskAssignor.
+load. Standby copies of stateful tasks are placed by the same rules, and no process gets a task twice. A member keeps
+tasks only up to its share. Tags and racks are ignored, as in Apache Kafka 4.4. The functions have no side effects.
+Counterpart: StickyTaskAssignor.
 """
 
 from __future__ import annotations
@@ -24,7 +25,10 @@ def assign(
     stateful: Collection[str],
     standby_replicas: int,
 ) -> dict[str, Tasks]:
-    """Returns the tasks by member id. `task_counts` has the subtopologies, and `stateful` those with changelogs."""
+    """Assigns the tasks of a topology, and returns each member's tasks by member id.
+
+    `task_counts` has the number of tasks of each subtopology. `stateful` names the subtopologies that have changelogs.
+    """
     tasks = [(name, partition) for name, count in task_counts.items() for partition in range(count)]
     # Members keep their lowest partitions of every subtopology. So each gives up tasks of all subtopologies alike.
     tasks.sort(key=lambda task: (task[1], task[0]))
@@ -58,7 +62,11 @@ class _Thread:
 
 
 class _Quota:
-    """The most tasks that a member may keep: an equal share, rounded up until the leftover tasks are all given out."""
+    """The maximum number of tasks that a member may keep.
+
+    It is the remaining tasks divided by the remaining members, rounded up. With 7 tasks and 3 members it is 3, and
+    drops to 2 once one member has 3 tasks.
+    """
 
     def __init__(self, tasks: int, members: int) -> None:
         self._tasks = tasks
@@ -97,7 +105,8 @@ class _Plan:
         self._state_holders = {
             task: [self.threads[each[-1]] for each in sorted(ranks)] for task, ranks in ranked.items()
         }
-        """The members with a copy of a task's state: standby tasks first, then state on disk, the newest first."""
+        """For each task, the members that have a copy of its state, best first. Members with a standby task come first,
+        followed by members that only have state on disk, from newest to oldest."""
 
     def place_active(self, tasks: list[Task]) -> None:
         share = self._active_share
@@ -118,7 +127,7 @@ class _Plan:
     def _best_state_holder(self, task: Task) -> _Thread | None:
         """Returns the member with the best copy of a task's state.
 
-        A member with a worse copy wins only if both it and its process have less load.
+        A member with a worse copy is preferred only if it has less load, and its process has less load too.
         """
         best = None
         for each in self._state_holders.get(task, ()):

@@ -1,7 +1,7 @@
 """A streams group (KIP-1071): its state, and the rules for its offsets.
 
-Only `put` and `remove` change the members, when records are replayed. The group has the states of every group with
-epochs, and one more: it is NotReady while topics of its topology are missing or have the wrong numbers of partitions.
+Only `put` and `remove` change the members, when records are replayed. A streams group has the same states as a consumer
+group, and one more: it is NotReady while topics of its topology are missing or have the wrong numbers of partitions.
 Counterpart: StreamsGroup.
 """
 
@@ -45,7 +45,8 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
         """
         self.topology: Topology | None = None
         self.holders: dict[Task, set[str]] = {}
-        """The ids of the members that have a task in any role, or have not given it up yet."""
+        """For each task, the ids of the members that hold it in any role. This includes members that have yet to revoke
+        it."""
         # The rest is soft state.
         self.task_offsets: dict[str, TaskOffsets] = {}
         self.shutdown_by: str | None = None
@@ -138,7 +139,8 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
         self.task_offsets[member_id] = offsets
 
     def others(self, member_id: str, process_id: str) -> OtherOwners:
-        """Returns the task ownership of all members except this one."""
+        """Returns two predicates on tasks: whether another member has the task as an active task, and whether another
+        member of the same process holds it in any role."""
 
         def holders(task: Task) -> list[StreamsMember]:
             return [self.members[each] for each in self.holders.get(task, ()) if each != member_id]
@@ -181,11 +183,12 @@ class _EntryInputs(NamedTuple):
 
 
 class Endpoints:
-    """The partitions at each endpoint of an application, by which an instance routes interactive queries to the
-    others.
+    """The list of which partitions each instance of a Streams application hosts, by endpoint. Instances use it to route
+    interactive queries to each other.
 
-    The list has an epoch of its own. A member repeats the last one that it has heard, and gets the list again when
-    the two differ. All of this is soft state. Counterpart: EndpointToPartitionsManager.
+    The list has its own epoch. Each heartbeat carries the last epoch that the member has received, and the response
+    includes the list if that epoch is outdated. The list is kept only in memory. Counterpart:
+    EndpointToPartitionsManager.
     """
 
     def __init__(self) -> None:
@@ -228,7 +231,10 @@ def _entry(basis: _EntryInputs, topology: Topology, topics: Mapping[str, TopicIm
 def _partitions(
     tasks: Iterable[Task], topology: Topology, topics: Mapping[str, TopicImage]
 ) -> list[StreamsGroupHeartbeatResponse.TopicPartition]:
-    """Returns the partitions that the tasks read. A topic may have fewer than there are tasks, or be deleted."""
+    """Returns the partitions that the tasks read.
+
+    Partitions that do not exist are left out: a topic may be deleted, or have fewer partitions than there are tasks.
+    """
     listed = []
     for subtopology_id, numbers in by_subtopology(tasks).items():
         for name in inputs_of(topology.subtopologies[subtopology_id]):

@@ -62,7 +62,10 @@ def tasks_in(listed: Iterable[TaskIds]) -> frozenset[Task]:
 
 
 def by_subtopology(tasks: Iterable[Task]) -> dict[str, list[int]]:
-    """Returns the partitions of each subtopology. Both are in order, so that equal tasks make equal records."""
+    """Returns the partition numbers of the tasks, by subtopology id.
+
+    Ids and numbers are sorted, so that equal sets of tasks give equal records.
+    """
     partitions: dict[str, list[int]] = {}
     for subtopology_id, partition in sorted(tasks):
         partitions.setdefault(subtopology_id, []).append(partition)

@@ -1,5 +1,8 @@
-"""The topology of a streams group, as its first member has sent it: subtopologies, and the topics that they read and
-keep. It stays until the group is deleted. Counterpart: StreamsTopology."""
+"""The topology of a streams group: its subtopologies, and their source and internal topics.
+
+The group's first member sends the topology, which then stays the same until the group is deleted. Counterpart:
+StreamsTopology.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +39,7 @@ class Topology:
 
     @classmethod
     def of_request(cls, topology: StreamsGroupHeartbeatRequest.Topology) -> Topology:
-        """Builds a topology from a heartbeat's, which has the same fields as the stored record."""
+        """Builds a topology from the one in a heartbeat request, which has the same fields as the stored record."""
         return cls(msgspec.convert(topology, StreamsGroupTopologyValue, from_attributes=True))
 
     def is_same(self, other: Topology) -> bool:

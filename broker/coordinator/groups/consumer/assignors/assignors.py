@@ -12,7 +12,8 @@ from broker.environment.time_slicing import group_by
 from protocol.ids import Uuid
 
 ROUNDS_MAX: Final = 16
-"""The most balancing rounds for one assignment. Chains of overlapping subscriptions take many, for little gain."""
+"""The maximum number of balancing rounds for one assignment. Without a limit, long chains of overlapping subscriptions
+would need many rounds, for little gain."""
 
 _Receiver: TypeAlias = tuple[int, int, str]
 """A heap entry for a member that may get partitions: its partition count, a tie-breaking rank, and its id."""
@@ -83,7 +84,8 @@ class _Balancer:
         self._assignment = assignment
         self._sizes = {member_id: sum(map(len, mine.values())) for member_id, mine in assignment.items()}
         self._even: set[int] = set()
-        """The `id()` of each subscriber list that was found balanced since a partition last moved."""
+        """The subscriber lists that are known to be balanced, each identified by its `id()`. The set is cleared
+        whenever a partition moves."""
 
     def hand_out(self, topic: Uuid, partitions: Sequence[int], subscribers: Sequence[str]) -> None:
         receivers = self._receivers(self._fewest_first(subscribers)[: len(partitions)])
@@ -130,9 +132,10 @@ class _Balancer:
         return member_id
 
     def _givers(self, fewest_first: list[str], owned: Mapping[str, Sequence[int]]) -> Iterator[str]:
-        """Yields the member that must give up the next partition, most loaded first.
+        """Yields, for each partition to be moved, the member that must give it up. The most loaded members come first.
 
-        Members with equal counts take turns. After each round, the members that had one partition less join them.
+        Members with equal partition counts take turns. After a round they have one partition less, so the members with
+        that lower count take part in the next round.
         """
         givers: list[str] = []
         size = 0
@@ -158,9 +161,10 @@ class _Balancer:
 
 
 class UniformAssignor:
-    """Gives all members equally many partitions, and moves as few of them as that takes.
+    """Gives all members an equal number of partitions, while moving as few partitions as possible.
 
-    Members that all subscribe to the same topics get equal shares here. `balance` serves the others, topic by topic.
+    This class handles groups whose members all subscribe to the same topics. It passes groups with different
+    subscriptions to `balance`.
 
     Counterpart: org.apache.kafka.coordinator.group.assignor.UniformAssignor.
     """
@@ -219,8 +223,8 @@ def _share(assignment: Assignment, free: Mapping[Uuid, set[int]], partition_coun
 class RangeAssignor:
     """Gives each member a range of every topic's partitions. Topics with equal partition counts get equal ranges.
 
-    So a member that joins two topics by key has both sides. Static members come first, in the order of their
-    instance ids: they keep their places when other members come and go.
+    So a member that joins two topics by key gets the matching partitions of both. Static members come first, in the
+    order of their instance ids: they keep their places when other members come and go.
 
     Counterpart: org.apache.kafka.coordinator.group.assignor.RangeAssignor.
     """
