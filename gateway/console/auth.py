@@ -19,7 +19,7 @@ CONTEXTS_MAX: Final = 100
 
 class Authenticator(Protocol):
     def fields(self) -> Collection[str]:
-        """Returns the fields that the login form needs: some of user, password and bearer. Raises ClientError."""
+        """Returns which of the fields `user`, `password` and `bearer` the login form needs. Raises ClientError."""
 
     def user_context(self, credentials: Credentials) -> UserContext:
         """Checks a request's credentials, and returns their user context.

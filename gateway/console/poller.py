@@ -177,9 +177,9 @@ class _Sampler:
 
 
 def _may_describe_cluster(client: Client) -> bool:
-    """Whether the user may describe the cluster; True if that is unknown.
+    """Whether the user has the Describe permission on the cluster. True if that is unknown.
 
-    Sizes are polled only then, because each denied poll would count as a failed request.
+    Log sizes are polled only with this permission, because each denied poll would count as a failed request.
     """
     try:
         response = client.ask(
