@@ -1,6 +1,7 @@
 """Replacement addresses for brokers whose advertised addresses are unreachable from here.
 
-Tools with `--zookeeper` never had to reach a broker, so their setups may advertise `localhost` to another container.
+Kafka's old tools with `--zookeeper` never connected to a broker. So a setup that uses them may advertise `localhost`,
+although the tool runs in another container.
 """
 
 from __future__ import annotations
@@ -19,7 +20,8 @@ _PROCESS_OVERRIDES: Final[dict[Address, Address]] = {}
 def override_for_process(advertised: Address, reachable: Address) -> None:
     """Makes all clients of this process connect to `reachable` in place of `advertised`.
 
-    A node's gateway needs this, because the port that a container publishes does not exist inside it.
+    A node's gateway needs this in a container. The node advertises the port that the container publishes, and that port
+    cannot be reached from inside the container.
     """
     _PROCESS_OVERRIDES[advertised] = reachable
 

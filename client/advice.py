@@ -1,4 +1,8 @@
-"""Builds the commands that messages suggest. They work when pasted: same cluster, same credentials, shell quoting."""
+"""Builds the `barnabas` commands that messages suggest to the user.
+
+A suggested command works when pasted: it is quoted for the shell, and uses the same cluster and credentials as the
+command that is running.
+"""
 
 from __future__ import annotations
 
@@ -58,7 +62,10 @@ def advising_viewer(bootstrap: str | None) -> Iterator[None]:
 
 
 def saved_connection() -> str | None:
-    """Returns the description of the profile or administrator's file in use, for a prompt."""
+    """Returns a description of the saved profile or administrator's file that this command connects with.
+
+    It is shown in confirmation prompts. None if the command uses neither.
+    """
     return _given[-1].saved_as
 
 

@@ -1,4 +1,4 @@
-"""Describes a group whose type the caller does not know, and reads and sets its offsets by the APIs of that type."""
+"""Describes a group, and reads and sets its offsets, using the APIs that match the group's type."""
 
 from __future__ import annotations
 
@@ -29,7 +29,10 @@ def find_group(client: Client, group: str) -> Group | None:
 
 
 def find_of_type(client: Client, group: str, group_type: str) -> Group | None:
-    """Returns a share group or a streams group; None if there is none of that type, or the cluster lacks the type."""
+    """Looks up a group of the type `group_type`, which is share or streams.
+
+    Returns None if there is no such group, or if the cluster does not support the type.
+    """
     try:
         return describe_of_type(client, group, group_type)
     except UnsupportedApiError:
@@ -72,10 +75,10 @@ def set_positions(client: Client, group: str, group_type: str, offsets: Mapping[
 def delete_positions(
     client: Client, group: str, group_type: str, partitions: Sequence[TopicPartition]
 ) -> dict[TopicPartition, int]:
-    """Deletes a group's offsets, and returns an error code for each partition. A share group loses its offsets in all
-    partitions of these topics.
+    """Deletes a group's offsets in `partitions`, and returns an error code for each partition.
 
-    Raises RefusedError for the group as a whole.
+    For a share group, it deletes the offsets in all partitions of the affected topics. Raises RefusedError if the
+    request fails for the group as a whole.
     """
     if group_type != SHARE:
         return delete_offsets(client, group, partitions)

@@ -1,7 +1,8 @@
 """Runs blocking calls side by side, so that their requests share round trips.
 
 Each call has a thread, but only one runs at a time, so they need no locks. A call runs until it sends a request or
-sleeps. Once all wait, their requests go out together: pipelined on each connection, and to all nodes at once.
+sleeps. Once all calls are waiting, their requests are sent together, to all nodes at once and pipelined on each
+connection.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ class Exchange:
 class Call(Generic[T]):
     """A function call on a daemon thread, which can be paused and resumed.
 
-    It does not delay the exit of an interrupted command.
+    Being a daemon, the thread does not delay the exit of an interrupted command.
     """
 
     def __init__(self, function: Callable[[], T]) -> None:
@@ -81,7 +82,8 @@ class Call(Generic[T]):
 def run_in_parallel(functions: Sequence[Callable[[], T]]) -> list[T]:
     """Runs the functions concurrently, and returns their results.
 
-    If any fail, it raises the error of the first in the list, once all have ended.
+    If any function fails, this still waits for all of them. It then raises the error of the failed function that comes
+    first in the list.
     """
     if len(functions) == 1:
         return [functions[0]()]
@@ -96,7 +98,8 @@ def run_in_parallel(functions: Sequence[Callable[[], T]]) -> list[T]:
 def run_in_turn(functions: Sequence[Callable[[], T]]) -> Iterator[T]:
     """Runs the functions one after another on this thread, stopping at the first error.
 
-    The iterator yields their results, and then raises that error.
+    The functions have already run when this returns. The returned iterator yields their results, and then raises the
+    error, if there was one.
     """
     results: list[T] = []
 
@@ -121,7 +124,7 @@ class CallScheduler:
         self._running: Call[Any]
 
     def pause(self, seconds: float = 0.0) -> None:
-        """Pauses the running call until the next round, and at least for this long."""
+        """Pauses the running call for at least `seconds`, and at least until the scheduler's next round."""
         self._running.wake_s = self._clock() + seconds
         self._running.pause()
 

@@ -1,4 +1,4 @@
-"""Reads the entries of DescribeConfigs in which a broker of Barnabas reports its state."""
+"""Reads the DescribeConfigs entries in which a Barnabas broker reports its state."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ T = TypeVar("T")
 def ask_status(client: Client, broker: int, key: str, kind: type[T]) -> list[T]:
     """Reads a Barnabas status entry from a broker with DescribeConfigs, and decodes it as `kind`.
 
-    `broker` may be ANYONE for a key that does not need its id.
+    `broker` may be ANYONE if the status does not depend on which broker answers.
     """
     response = client.ask(build_status_request(broker, key), DescribeConfigsResponse, broker)
     return read_status(response, broker, key, kind)

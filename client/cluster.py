@@ -37,9 +37,9 @@ def describe_brokers(client: Client, *, include_fenced: bool = False) -> list[Br
 
 
 def check_cluster_permission(client: Client, operation: Operation) -> None:
-    """Raises RefusedError if the cluster reports that the user may not perform this cluster operation.
+    """Checks that the user may perform an operation on the cluster resource. Raises RefusedError if not.
 
-    Clusters before Kafka 2.8 do not report it.
+    Clusters before Kafka 2.8 do not report the user's permissions, so the check passes there.
     """
     request = DescribeClusterRequest(include_cluster_authorized_operations=True)
     with suppress(UnsupportedApiError):
@@ -75,9 +75,10 @@ def describe_quorum(client: Client, *, of_controllers: bool) -> tuple[Quorum, di
 
 
 def observers_of(quorum: Quorum) -> list[Replica]:
-    """Returns the observers of the quorum.
+    """Returns the observers of the quorum, without outdated entries.
 
-    The leader keeps listing lost or replaced directories for minutes, so only the latest entry of each node counts.
+    After a node's disk was lost or replaced, the leader keeps listing the old directory id for minutes. So for each
+    node, only the entry with the most recent fetch is used.
     """
     newest = {
         each.replica_id: each
@@ -96,7 +97,7 @@ def unregister_broker(client: Client, broker: int) -> None:
 def unregister_controller(client: Client, controller: int) -> None:
     """Removes a controller's registration.
 
-    While it exists, no feature level can rise above the levels that this controller supported.
+    As long as a controller is registered, no feature level can rise above the level that it supported.
     """
     from protocol.messages.unregister_controller import UnregisterControllerRequest, UnregisterControllerResponse
 

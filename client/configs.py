@@ -19,9 +19,9 @@ DELETE: Final = 1
 APPEND: Final = 2
 SUBTRACT: Final = 3
 STATIC: Final = 4
-"""The source of a value from a broker's static configuration."""
+"""The DescribeConfigs `config_source` of a value from a broker's static configuration."""
 DEFAULT: Final = 5
-"""The source of a default value."""
+"""The DescribeConfigs `config_source` of a default value."""
 
 
 class Resource(NamedTuple):
@@ -41,10 +41,10 @@ def describe_configs(
     to: int = ANYONE,
     skips_deleted: bool = False,
 ) -> dict[Resource, list[Entry]]:
-    """Returns all or some settings of each resource. Brokers must be described one at a time.
+    """Returns the settings of each resource, or only those in `keys`. Brokers must be described one at a time.
 
-    For topics, the request goes to the broker `to`, and shows that broker's defaults. `skips_deleted` omits unknown
-    topics instead of failing.
+    For topics, the request goes to the broker `to`, so the defaults in the result are that broker's. With
+    `skips_deleted`, unknown topics are left out instead of causing an error.
     """
     if not resources:
         return {}
@@ -137,7 +137,10 @@ def config_resources(client: Client, resource_type: int | None = None) -> list[s
 
 
 def _owner(resource: Resource, otherwise: int) -> int:
-    """Returns the node to send to. Only a broker itself can report and validate its settings."""
+    """Returns the node to which a config request about `resource` must be sent.
+
+    A broker's settings must be requested from that broker itself. For any other resource, the result is `otherwise`.
+    """
     if resource.type not in (BROKER, BROKER_LOGGER) or not resource.name:
         return otherwise
     if not resource.name.isascii() or not resource.name.isdigit():

@@ -48,15 +48,18 @@ A = TypeVar("A")
 ANSWER_BYTES_MAX: Final = 1 << 28
 PIECE_BYTES: Final = 1 << 20
 SESSION_USED: Final = (0.85, 0.95)
-"""The range of fractions of a SASL session's lifetime after which it is renewed.
+"""The range from which each connection picks when to renew its SASL session, as a fraction of the session's lifetime.
 
-Each connection picks one at random, so that they do not renew together.
+The choice is random, so that connections do not all renew at the same time.
 """
 REAUTHENTICATION_GAP_S: Final = 1.0
 """The minimum time between two re-authentications of a connection. A broker refuses an earlier one."""
 IDLE_S: Final = 1.0
 SMALL_BYTES: Final = 32 << 10
-"""The total size of requests that fit into the socket buffers even while the node reads nothing."""
+"""How many bytes of requests can be sent without blocking, even if the node reads nothing.
+
+That much fits into the socket buffers.
+"""
 PROGRESS_CHECK_S: Final = 0.25
 
 _CLOSED: Final = "it closed the connection without a response"
@@ -88,9 +91,9 @@ class Connection:
     ) -> None:
         """Connects to a node, negotiates API versions, and logs in.
 
-        `current_security` returns the credentials for a re-authentication, if they can change. A `connected` socket is
-        used instead of the address. `until` is the deadline. If `login_until` is given, each completed step extends the
-        deadline, but never beyond `login_until`.
+        `current_security` returns the credentials for a re-authentication, if they can change. If an already
+        `connected` socket is given, it is used instead of connecting to the address. `until` is the deadline. If
+        `login_until` is given, each completed step extends the deadline, but never beyond `login_until`.
         """
         self._current_security = current_security or (lambda: security)
         self._session_due_s = math.inf
@@ -103,11 +106,16 @@ class Connection:
         self._last_correlation_id = 0
         self._ranges = BEFORE_AGREEMENT
         self._is_authenticated = False
-        """Whether this side has authenticated, or was served without authentication."""
+        """Whether the node has accepted this client: the login succeeded, or the node served a request
+        without a login.
+        """
         self.has_fixed_deadlines = True
-        """Whether deadlines stay fixed even while data is being transferred. The owner may clear it after the login."""
+        """Whether deadlines stay fixed even while data is being transferred.
+
+        The connection's owner may set this to False after the login.
+        """
         self.transfer_s = 0.0
-        """The total time by which transfer progress has extended this connection's deadlines."""
+        """The total seconds by which this connection's deadlines were extended because data was being transferred."""
         self._acked_bytes: int | None = None
         """The bytes that the node's kernel has acknowledged, while a large request is being sent; otherwise None."""
         self.peer_certificate: bytes | None = None
@@ -149,9 +157,12 @@ class Connection:
         return response
 
     def ask_all(self, exchanges: Iterable[Exchange], deadline: Deadline) -> None:
-        """Pipelines the requests, and stores each outcome. Each response counts as progress.
+        """Sends the requests pipelined, and stores each response or error in its `Exchange`.
 
-        Raises OSError, and leaves the remaining outcomes unset."""
+        Each response extends the `deadline`, unless that is fixed.
+
+        Raises OSError if the connection fails. The unanswered exchanges then have no outcome.
+        """
         self._renew_session(deadline.until_s)
         in_flight: deque[tuple[Exchange, InFlightRequest, int]] = deque()
 
@@ -343,10 +354,11 @@ class Connection:
         return b"".join(pieces)
 
     def _transfer(self, operation: Callable[[A], T], argument: A, deadline: Deadline) -> T:
-        """Runs one socket send or receive.
+        """Runs one socket send or receive, within the deadline.
 
-        The deadline is extended while the peer acknowledges bytes of a large request, which only the kernel can tell,
-        since it buffers megabytes.
+        While a large request is being sent, the deadline is extended as long as the peer keeps acknowledging bytes.
+        This method asks the kernel for that number. A finished send would not show progress, because the kernel buffers
+        megabytes.
         """
         while self._acked_bytes is not None:
             self._socket.settimeout(min(self._left(deadline.until_s), PROGRESS_CHECK_S))

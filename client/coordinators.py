@@ -29,8 +29,8 @@ def offline_coordinators(client: Client, topic: str) -> list[str]:
 def list_completely(client: Client, topic: str, list_all: Callable[[], T]) -> T:
     """Returns the result of `list_all`, a list of groups or transactions, once it is known to be complete.
 
-    It retries unless every partition of the internal topic `topic` had the same live leader before and after the call.
-    Raises UnreachableError on timeout.
+    The list is complete if every partition of the internal topic `topic` had the same live leader before and after the
+    call. Otherwise the call is retried. Raises UnreachableError on timeout.
     """
 
     def attempt() -> T:

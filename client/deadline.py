@@ -1,5 +1,6 @@
-"""A request deadline that is extended whenever data is transferred, so that it detects a silent peer but tolerates a
-slow link.
+"""A request deadline that is extended whenever data is transferred.
+
+So it detects a peer that has stopped responding, but tolerates a slow network.
 """
 
 from __future__ import annotations
@@ -14,7 +15,8 @@ class Deadline:
     ) -> None:
         """Starts with the deadline `until_s`.
 
-        Progress never extends it beyond `latest_s`, or at all if it `is_fixed`.
+        Data transfers extend the deadline, but never beyond `latest_s`. If `is_fixed` is true, they do not extend it at
+        all.
         """
         self._clock = clock
         self._latest_s = until_s if is_fixed else latest_s

@@ -20,9 +20,10 @@ UNCLEAN: Final = 1
 def elect_leaders(
     client: Client, partitions: Collection[TopicPartition], election_type: int = PREFERRED
 ) -> tuple[list[TopicPartition], dict[TopicPartition, RefusedError]]:
-    """Elects each partition's preferred replica or, with UNCLEAN, any live replica of a leaderless partition.
+    """Elects new leaders for the partitions.
 
-    Returns the partitions whose leader changed, and those whose election failed.
+    By default, it elects each partition's preferred replica. With UNCLEAN, it elects any live replica of a leaderless
+    partition. Returns the partitions whose leader changed, and the errors of the elections that failed.
     """
     wanted = [
         ElectLeadersRequest.TopicPartitions(topic=topic, partitions=numbers)

@@ -28,7 +28,7 @@ class WrongAddressError(UnreachableError):
 
 
 class NodeTlsError(WrongAddressError):
-    """TLS fails with one node and works with another, so the cause is that node's certificate or trust store."""
+    """TLS fails with one node, but works with another. The cause must be that node's certificate or trust store."""
 
 
 class NoBrokersError(UnreachableError):
@@ -36,7 +36,7 @@ class NoBrokersError(UnreachableError):
 
 
 class ThrottledError(UnreachableError):
-    """The client has exceeded a quota, and is throttled until after the call's timeout. The request was not sent."""
+    """The request was not sent, because the client has exceeded a quota and is throttled beyond the call's timeout."""
 
 
 class LoginRefusedError(ClientError):
@@ -60,8 +60,12 @@ class RefusedError(ClientError):
         group: str | None = None,
         transactional_id: str | None = None,
     ) -> None:
-        """`operation` is the required permission, as `barnabas acl` spells it. `topic`, `group` and `transactional_id`
-        name the request's resources, and the error code tells which of them was denied."""
+        """Creates the error for a response's error code.
+
+        The other arguments are used to name the missing ACL after a denial. `operation` is the required permission, as
+        `barnabas acl` spells it. `topic`, `group` and `transactional_id` name the request's resources; the error code
+        shows which of them was denied.
+        """
         self.code = code
         kind, name = {
             int(ErrorCode.TOPIC_AUTHORIZATION_FAILED): ("topic", topic),
@@ -77,7 +81,7 @@ class RefusedError(ClientError):
 
     @property
     def is_retriable(self) -> bool:
-        """Whether the error is retriable, later or at another node."""
+        """Whether the request may succeed if it is repeated later or sent to another node."""
         return self.code in _PASSING
 
 
@@ -98,7 +102,7 @@ def message_of(code: int) -> str:
 
 
 def with_remedy(error: ClientError) -> str:
-    """Returns the error's message, with a remedy where the cluster's message gives none."""
+    """Returns the error's message, followed by a hint on how to fix it, if one is known."""
     if isinstance(error, NodeTlsError):
         return f"{error}; TLS works with other nodes, so check this node's key store and trust store"
     if isinstance(error, WrongAddressError):
@@ -148,5 +152,8 @@ _PASSING: Final = frozenset(
         ErrorCode.CONCURRENT_TRANSACTIONS,
     }
 )
-"""The error codes that this client retries. Like Kafka's admin client, it does not retry some codes that the protocol
-marks as retriable, such as REQUEST_TIMED_OUT and UNKNOWN_TOPIC_OR_PARTITION."""
+"""The error codes that this client retries.
+
+Some codes that the protocol marks as retriable are left out, as in Kafka's admin client: for example, REQUEST_TIMED_OUT
+and UNKNOWN_TOPIC_OR_PARTITION.
+"""

@@ -22,7 +22,10 @@ M = TypeVar("M", bound=Message)
 
 CONSUMER_GROUP_DESCRIBE: Final = 69
 CONSUMER: Final = "consumer"
-"""The protocol type of consumers; Connect and others have their own. It is also the name of their newer protocol."""
+"""The protocol type of consumer groups, as opposed to `connect` and others.
+
+The same string also names the new rebalance protocol of KIP-848.
+"""
 CLASSIC: Final = "classic"
 SHARE: Final = "share"
 STREAMS: Final = "streams"
@@ -46,7 +49,8 @@ class Listing(NamedTuple):
     def reads_topics(self) -> bool:
         """Whether the group consumes topics.
 
-        Other groups only share work, as those of Kafka Connect and of schema registries do.
+        Some groups only use the group protocol to distribute work, such as those of Kafka Connect and of schema
+        registries.
         """
         return self.is_of_consumers or self.type in (SHARE, STREAMS)
 
@@ -281,7 +285,10 @@ def subscribed_in(metadata: bytes) -> list[str]:
 
 
 def committed(client: Client, group: str, *, requires_stable: bool = False) -> dict[TopicPartition, Position]:
-    """Returns all committed offsets of the group. With `requires_stable` it waits for transactions that commit some."""
+    """Returns all committed offsets of the group.
+
+    With `requires_stable`, it first waits for any open transaction that is committing offsets for the group.
+    """
 
     def attempt() -> dict[TopicPartition, Position]:
         found, pending = _fetch_offsets(client, group, None, requires_stable)
@@ -295,8 +302,9 @@ def committed(client: Client, group: str, *, requires_stable: bool = False) -> d
 def stable_offsets(
     client: Client, group: str, partitions: Collection[TopicPartition]
 ) -> tuple[dict[TopicPartition, Position], set[TopicPartition]]:
-    """Returns a group's committed offsets for these partitions, and the set of partitions whose offset an open
-    transaction is committing.
+    """Returns a group's committed offsets in `partitions`, and the partitions whose offset is not final yet.
+
+    An offset is not final while an open transaction is committing it.
     """
     return client.retry(lambda: _fetch_offsets(client, group, partitions, True))
 
@@ -341,9 +349,11 @@ def commit(
     metadata: Mapping[TopicPartition, str] | None = None,
     epochs: Mapping[TopicPartition, int] | None = None,
 ) -> None:
-    """Commits offsets for a group. `member` is an id and a generation; without it the group must be empty.
+    """Commits offsets for a group.
 
-    `epochs` are the leader epochs of the last records, by which the next consumer detects a truncation."""
+    `member` is (member id, generation). If it is omitted, the group must have no members. `epochs` has the leader epoch
+    of the last consumed record in each partition, which lets the next consumer detect a log truncation.
+    """
     from protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
 
     topics: dict[str, OffsetCommitRequest.OffsetCommitRequestTopic] = {}

@@ -31,8 +31,11 @@ class PartitionLag(NamedTuple):
 
     @property
     def lag(self) -> int | None:
-        """The number of records left; None if unknown. Without a committed offset it depends on the next consumer's
-        auto.offset.reset, unless the log is empty."""
+        """The number of records that the group has not consumed yet, or None if that is unknown.
+
+        If the group has no committed offset and the log has records, the lag is unknown, because it depends on the next
+        consumer's auto.offset.reset.
+        """
         if self.position is not None and self.position.lag is not None:
             return self.position.lag
         if self.end is None:
@@ -52,8 +55,8 @@ class TotalLag(NamedTuple):
 def sum_lag(group: Group, partitions: Sequence[PartitionLag]) -> TotalLag:
     """Returns a group's total lag, given its partitions from `describe_full_lag`.
 
-    Without offsets or members, nothing shows which topics a group reads. Its lag is then unknown, not 0: its consumers
-    may have crashed before their first commit.
+    If a group has neither offsets nor members, nothing shows which topics it reads. Its lag is then unknown rather than
+    0, because its consumers may have crashed before their first commit.
     """
     has_known_topics = bool(partitions) or group.other_protocol is not None
     is_whole = has_known_topics and all(each.lag is not None for each in partitions)
@@ -63,8 +66,9 @@ def sum_lag(group: Group, partitions: Sequence[PartitionLag]) -> TotalLag:
 def describe_lag(client: Client, group: Group, reader: PartialReader | None = None) -> list[PartitionLag]:
     """Returns a group's lag in each partition that is assigned or has a committed offset.
 
-    The order is that of Kafka's command: each member's partitions, largest assignment first, and then the unassigned
-    ones. With a `reader`, the ends of unavailable partitions are unknown.
+    The order is the same as in Kafka's consumer groups tool: each member's partitions, largest assignment first, and
+    then the unassigned partitions. If a `reader` is given, an unavailable partition does not cause an error; its end
+    offset is None.
     """
     positions = positions_of(client, group.id, group.type)
     owners: list[tuple[Member | None, list[TopicPartition]]] = [
@@ -109,6 +113,9 @@ def _with_sharers(reach: Sequence[PartitionLag], members: Sequence[Member]) -> l
 
 
 def partitions_of(client: Client, group: Group, known: Collection[TopicPartition]) -> dict[TopicPartition, int | None]:
-    """Returns the leader of every partition of a group's topics. These are the topics of the `known` partitions, and
-    the topics that the members subscribe to, are assigned, or are about to be assigned."""
+    """Returns the leader of every partition of a group's topics.
+
+    The group's topics are those of the partitions in `known`, plus those in any member's subscription, assignment or
+    target assignment.
+    """
     return leaders(client, {each.topic for each in known}.union(*(member.topics for member in group.members)))

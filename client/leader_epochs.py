@@ -58,9 +58,11 @@ class LeaderEpochs:
     def validate(
         self, client: Client, leader: int, partitions: Collection[TopicPartition]
     ) -> dict[TopicPartition, int]:
-        """Returns the offset at which each position's epoch ends in the leader's log, or UNKNOWN.
+        """Asks the broker `leader` whether its log still reaches the reader's positions in `partitions`.
 
-        Partitions with a retriable error are left out. Raises ClientError."""
+        For each partition, it returns the offset at which the position's leader epoch ends in that broker's log, or
+        UNKNOWN. Partitions with a retriable error are left out. Raises ClientError.
+        """
         try:
             response = client.ask(self._request(partitions), OffsetForLeaderEpochResponse, leader, oldest=3)
         except UnsupportedApiError:

@@ -33,8 +33,11 @@ class Directory(NamedTuple):
 def describe_log_dirs(
     client: Client, brokers: Iterable[int], partitions: Collection[TopicPartition] | None = None
 ) -> tuple[list[Directory], dict[int, ClientError]]:
-    """Returns each broker's directories with the given partitions (or all), and the errors of brokers that failed.
-    Nothing is retried."""
+    """Describes the brokers' log directories, without retries.
+
+    Returns the directories, and the error of each broker that failed. If `partitions` is given, the directories list
+    only these partitions.
+    """
     wanted = [
         DescribeLogDirsRequest.DescribableLogDirTopic(topic=topic, partitions=numbers)
         for topic, numbers in by_topic(partitions or ()).items()
@@ -55,8 +58,11 @@ def describe_log_dirs(
 def leader_sizes(
     client: Client, leaders: Mapping[TopicPartition, int | None], *, asks_for_all: bool = False
 ) -> dict[TopicPartition, int]:
-    """Returns each partition's size on its leader, where reported. With `asks_for_all`, the brokers are asked for all
-    their partitions, which keeps the request small."""
+    """Returns the size of each partition on its leader, leaving out sizes that are not reported.
+
+    With `asks_for_all`, the request asks for all of a broker's partitions instead of listing them, which keeps it
+    small.
+    """
     brokers = sorted({leader for leader in leaders.values() if leader is not None})
     found, _ = describe_log_dirs(client, brokers, None if asks_for_all else leaders.keys())
     return {

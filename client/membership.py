@@ -21,8 +21,8 @@ from protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
 R = TypeVar("R", JoinGroupResponse, SyncGroupResponse, HeartbeatResponse)
 
 LOOKUPS_BEFORE_TOPIC: Final = 8
-"""The number of failed coordinator lookups after which the cluster is suspected of having too few brokers to create
-the offsets topic.
+"""After this many failed coordinator lookups, the client suspects that the cluster has too few brokers to create
+`__consumer_offsets`.
 """
 
 
@@ -41,8 +41,10 @@ class JoinOptions(NamedTuple):
 
 class Membership:
     def __init__(self, options: JoinOptions, client: Client, patient: Client) -> None:
-        """`patient` is the client that sends JoinGroup and SyncGroup, so its request timeout must outlast a
-        rebalance.
+        """Creates a member that has not joined yet.
+
+        The client `patient` sends JoinGroup and SyncGroup, so its request timeout must be longer than a rebalance.
+        `client` sends the other requests.
         """
         self._options = options
         self._failed_lookups = 0
@@ -56,8 +58,10 @@ class Membership:
         """The member id, which is empty while the coordinator does not know this member."""
 
     def others(self) -> list[bytes]:
-        """Returns the protocol metadata of the group's members whose instance id differs from this member's. The
-        coordinator reports no metadata during a rebalance."""
+        """Returns the protocol metadata of the group's other members, that is, those with another instance id.
+
+        During a rebalance, the coordinator reports no metadata.
+        """
         group = self._options.group
         try:
             request = DescribeGroupsRequest(groups=[group])

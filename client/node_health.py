@@ -26,8 +26,8 @@ class UnreachableListener(NamedTuple):
 def ask_health(client: Client, broker: int) -> HealthStatus | None:
     """Returns a broker's health status.
 
-    Returns None for Apache Kafka and older releases, which may also refuse the request of a user who can describe the
-    cluster.
+    Returns None for Apache Kafka and older releases, which have no health status. They may also deny the request, even
+    if the user may describe the cluster.
     """
     try:
         return next(iter(ask_status(client, broker, HEALTH_STATUS_KEY, HealthStatus)), None)
@@ -36,9 +36,9 @@ def ask_health(client: Client, broker: int) -> HealthStatus | None:
 
 
 def find_unreachable(reports: Mapping[int, HealthReport], after_ms: int) -> list[UnreachableListener]:
-    """Returns the listeners that some node has been unable to reach for `after_ms`.
+    """Returns the listeners that at least one node has been unable to reach for `after_ms`.
 
-    Where possible, the details come from a node that has reached the listener before.
+    If several nodes report a listener, the details are preferably taken from one that could reach it earlier.
     """
     failures: dict[tuple[int, str], dict[int, ListenerHealth]] = {}
     for witness, report in reports.items():

@@ -22,7 +22,7 @@ _SINCE: Final = {MAX_TIMESTAMP: 7, EARLIEST_LOCAL: 8, LATEST_TIERED: 9}
 CLIENT: Final = -1
 """The replica id of a consumer."""
 ANY_REPLICA: Final = -2
-"""The debugging replica id: followers respond too, with their log end offset."""
+"""The replica id for debugging requests. With it, followers also answer ListOffsets, with their log end offset."""
 READ_COMMITTED: Final = 1
 UNKNOWN: Final = -1
 
@@ -36,8 +36,13 @@ class Offset(NamedTuple):
 
 
 def leaders(client: Client, topics: Collection[str], operation: str = "describe") -> dict[TopicPartition, int | None]:
-    """Returns all partitions of the topics with their leader ids, if any. Missing topics have no partitions.
-    `operation` is the permission that the caller needs next, which implies Describe."""
+    """Returns the leader of each partition of the topics, or None if a partition has no leader.
+
+    Topics that do not exist are left out.
+
+    `operation` is the permission to name in the error if access is denied. Pass the one that you need next, such as
+    `read`, because it implies Describe.
+    """
     wanted = [MetadataRequest.MetadataRequestTopic(name=name) for name in sorted(topics)]
     request = MetadataRequest(topics=wanted, allow_auto_topic_creation=False)
 
@@ -106,10 +111,10 @@ def within_log(client: Client, wanted: Mapping[TopicPartition, int]) -> Offsets:
 def offsets_from(
     client: Client, broker: int, wanted: Mapping[TopicPartition, int], *, isolation: int = 0, replica_id: int = CLIENT
 ) -> dict[TopicPartition, Offset]:
-    """Returns offsets from one broker, omitting partitions that it does not report.
+    """Asks one broker for the offsets at the `wanted` timestamps, and omits the partitions that it does not report.
 
-    LATEST is the high watermark for a consumer, the last stable offset under read_committed, and the broker's log end
-    offset for ANY_REPLICA.
+    LATEST normally gives the high watermark. With read_committed it gives the last stable offset, and with the replica
+    id ANY_REPLICA it gives the broker's log end offset.
     """
     response = _ask(client, broker, wanted, isolation, replica_id)
     return {

@@ -1,7 +1,8 @@
 """Reads from the brokers that respond, for displays that must work during an outage.
 
-The rest of this package needs a response from every broker involved, and retries for a minute. Here a broker that fails
-is not asked again, and its part of the result is missing. Nothing that changes the cluster may rely on such a result.
+The rest of this package needs a response from every broker involved, and retries for a minute. This module does not ask
+a failed broker again, and leaves that broker's part out of the result. So never use its results to decide on a change
+to the cluster.
 """
 
 from __future__ import annotations
@@ -86,7 +87,7 @@ class PartialReader:
         return [found[group] for group in sorted(found)]
 
     def time_lags(self) -> dict[str, GroupLag]:
-        """Returns the lag in time of the groups whose coordinators report it now."""
+        """Returns each group's lag measured in time, by group id, for the groups whose coordinator responds."""
         from client.time_lag import ask_time_lags
 
         def ask(broker: int) -> list[GroupLag]:
@@ -99,8 +100,10 @@ class PartialReader:
         return {each.group: each for of_broker in found for each in of_broker}
 
     def _repeat(self, attempt: Callable[[], list[str]]) -> list[str]:
-        """Calls `attempt` until the list of missing items that it returns is empty, or until a leader election has had
-        time to finish. Returns the items that are still missing."""
+        """Repeats `attempt`, which returns a list of missing items, until nothing is missing.
+
+        It gives up once a leader election has had time to finish, and returns the items that are still missing.
+        """
         until_s = time.monotonic() + ELECTION_S
         while (missing := attempt()) and not self._has_waited:
             self._has_waited = time.monotonic() > until_s

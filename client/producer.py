@@ -34,7 +34,7 @@ A request of this size fits into an empty socket buffer.
 AT_ONCE_S: Final = 0.05
 RECORD_OVERHEAD_BYTES: Final = 16
 LEADERS_S: Final = 5.0
-"""How long a topic's partitions and leaders are cached, unless a broker contradicts them."""
+"""How long a topic's partitions and leaders are cached, unless a broker's response shows that they are outdated."""
 TOPICS_MAX: Final = 100
 SEQUENCES_MAX: Final = 10_000
 """The most partitions whose sequence numbers are tracked.
@@ -299,7 +299,10 @@ class Producer:
         return batch.data
 
     def _settle(self, call: _Call, response: ProduceResponse.PartitionProduceResponse) -> ClientError | None:
-        """Handles the response for one batch. Returns its error if the batch must be retried after a backoff."""
+        """Handles the broker's response for one batch.
+
+        Returns the error if the batch must be retried after a backoff, and otherwise None.
+        """
         partition, code = response.index, response.error_code
         if not code:
             self._succeed(call, response)

@@ -15,9 +15,9 @@ DEFAULT: Final = 1
 ANY: Final = 2
 
 Entity: TypeAlias = "Mapping[str, str | None]"
-"""The entity that a quota applies to, as a name for each of its types: user, client-id or ip.
+"""The entity that a quota applies to, as a map from entity type (user, client-id or ip) to name.
 
-None stands for the default.
+A name of None means the default entity of that type.
 """
 
 

@@ -1,7 +1,7 @@
-"""Reads ranges of offsets to their ends. An empty fetch is never taken for the end.
+"""Reads ranges of offsets completely. An empty fetch response is never treated as the end of a range.
 
-A broker returns nothing while it waits for tiered storage or a quota, and a new leader's log may seem shorter for a
-moment. So a range ends early only if the leader's offsets say that its records are gone.
+A broker returns no records while it waits for tiered storage or a quota, and a new leader's log may seem shorter for a
+moment. So reading stops early only if the leader's start and end offsets show that the records are gone.
 """
 
 from __future__ import annotations
@@ -65,9 +65,9 @@ def damage_error(fetched: Fetched, error: DecodeError) -> ClientError:
 
 class RangeReader:
     def __init__(self, client: Client, config: FetchConfig, timeout_s: float) -> None:
-        """`timeout_s` is how long reading may make no progress before it fails with the cause.
+        """Creates a reader that uses `client`, and reports the reasons for waiting through the client's warnings.
 
-        The client's warnings say why it waits.
+        If reading makes no progress for `timeout_s`, it fails with an error that names the cause.
         """
         self._client = client
         self._isolation = int(config.is_committed)

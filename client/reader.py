@@ -30,7 +30,7 @@ from protocol.schema import UnsupportedVersionError
 NAMES_TOPICS: Final = 12
 """The last Fetch version that identifies topics by name."""
 SILENCE_S: Final = 10.0
-"""How long a broker may stay silent beyond the fetch's maximum wait."""
+"""How long past a fetch's maximum wait the reader waits for the broker's response to begin."""
 RESPONSE_TIMEOUT_S: Final = 30.0
 """How long a response may stall once it has begun."""
 PAUSE_S: Final = 0.2
@@ -40,7 +40,10 @@ MISSING_S: Final = 5.0
 WAITING_S: Final = 2.0
 """How long a broker may return empty fetches, although it has records, before the reader reports the wait."""
 FOLLOWER_S: Final = 300.0
-"""How long a follower is read from before the leader is asked again, because the follower may have fallen behind."""
+"""How long the reader fetches from a follower before it asks the leader again.
+
+The follower may have fallen behind in that time.
+"""
 
 
 class FetchConfig(NamedTuple):
@@ -55,8 +58,11 @@ class FetchConfig(NamedTuple):
     creates_topics: bool = False
     """Whether the cluster may auto-create a missing topic."""
     idle_wait_ms: int = 0
-    """The upper limit of a fetch's maximum wait on idle partitions. The wait doubles after each empty fetch, up to this
-    limit. This adds no latency, because a broker responds as soon as a record arrives."""
+    """The highest value to which a fetch's maximum wait grows while the partitions are idle.
+
+    The wait doubles after each empty fetch. This adds no latency, because a broker responds as soon as a record
+    arrives.
+    """
     prefetches: bool = True
     """Whether the next fetch is sent before the caller has processed the previous response. The early fetch is wasted
     if the caller then seeks."""
@@ -77,7 +83,10 @@ class _BrokerConnection:
         self.wait_ms = 0
         """The maximum wait of the last fetch request. It is reset to 0 when a response has records."""
         self.withholding_since_s: float | None = None
-        """The time since which the broker has returned no records although a partition has some, or None."""
+        """When the broker began to return empty fetches although one of the partitions has unread records.
+
+        None if it is not doing so.
+        """
 
 
 class Reader:
@@ -89,8 +98,11 @@ class Reader:
         clock: Callable[[], float] = time.monotonic,
         on_wait: Callable[[str], None] | None = None,
     ) -> None:
-        """`on_error` is called with each retriable error. `on_wait` is called when a leader responds but cannot deliver
-        records; it defaults to `on_error`."""
+        """Creates a reader without partitions.
+
+        `on_error` is called with each retriable error. `on_wait` is called when a leader responds but cannot deliver
+        records; it defaults to `on_error`.
+        """
         self._on_wait = on_wait or on_error
         self._client = client
         self._config = config
@@ -109,7 +121,9 @@ class Reader:
         """The time since which each missing topic has been unknown."""
         self._looks_next = 0.0
         self.discarded_bytes = 0
-        """The size of the records that have arrived after their partition was dropped or moved."""
+        """The bytes of records that were discarded, because they arrived after their partition was dropped or
+        repositioned.
+        """
 
     def add(self, positions: Mapping[TopicPartition, int], epochs: Mapping[TopicPartition, int] | None = None) -> None:
         """Adds partitions or seeks in them: to offsets, EARLIEST or LATEST.
@@ -157,8 +171,8 @@ class Reader:
     def read(self, timeout_s: float) -> list[Fetched]:
         """Returns the fetched data, and waits if there is none yet.
 
-        The result also includes non-retriable errors. The reader stops reading a partition with such an error, unless
-        its topic is missing and may yet be created. Raises ClientError if authentication fails.
+        The result also includes non-retriable errors. After such an error, the reader stops reading the partition. The
+        exception is a missing topic, which may still be created. Raises ClientError if authentication fails.
         """
         fetched = self._find_brokers()
         self._resolve_offsets()
@@ -252,7 +266,9 @@ class Reader:
         self._client.map_by_key(resolve, places)
 
     def _validate_positions(self) -> list[Fetched]:
-        """Moves positions back to where a new leader's log differs from the records that were read."""
+        """Checks the positions with new leaders, and moves a position back if the leader's log was truncated
+        below it.
+        """
         by_leader: dict[int, list[TopicPartition]] = {}
         for partition in self._positions:
             if partition in self._brokers and self._epochs.needs_validation(partition):
@@ -321,8 +337,11 @@ class Reader:
                 raise UnsupportedApiError(f"broker {broker}: {error}") from error
 
     def _is_in_the_way(self, link: _BrokerConnection, positions: Mapping[TopicPartition, int]) -> bool:
-        """Whether the fetch in flight has an extended maximum wait and does not cover all of `positions`, so that it
-        would delay them. A fetch cannot be cancelled, so the caller has to close the connection."""
+        """Whether the fetch in flight on a connection would delay reading from `positions`.
+
+        That is the case if the fetch has an extended maximum wait, and does not already ask for all of these positions.
+        A fetch cannot be cancelled, so the caller then has to close the connection.
+        """
         is_long = link.sent is not None and link.wait_ms > self._config.max_wait_ms
         return is_long and not positions.items() <= link.asked.items()
 

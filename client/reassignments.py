@@ -53,10 +53,11 @@ def reassignments_if_available(client: Client) -> dict[TopicPartition, Reassignm
 def reassign(
     client: Client, wanted: Mapping[TopicPartition, Sequence[int] | None], *, keeps_replication_factor: bool = False
 ) -> dict[TopicPartition, RefusedError]:
-    """Reassigns partitions to replicas, the preferred leader first. None cancels a reassignment.
+    """Starts to reassign partitions, and returns the errors of those that the cluster rejects.
 
-    Returns the rejected ones. With `keeps_replication_factor`, a cluster that can check it (KIP-860) also rejects a
-    change of the replication factor.
+    `wanted` maps each partition to its new replicas, with the preferred leader first, or to None to cancel its
+    reassignment. With `keeps_replication_factor`, the cluster also rejects a change of the replication factor, if it
+    supports that check (KIP-860).
     """
     topics: dict[str, AlterPartitionReassignmentsRequest.ReassignableTopic] = {}
     for (name, number), replicas in wanted.items():

@@ -29,7 +29,7 @@ class ReportedDifferences(NamedTuple):
     rows: list[ReplicaDifference]
     responding: list[int]
     silent: list[int]
-    """The brokers that are down or unreachable. They may know further differences."""
+    """The brokers that are down or unreachable. They may know of further differences between replicas."""
     older: list[int]
     """The brokers that respond but do not compare replicas, such as older releases."""
 

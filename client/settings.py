@@ -34,14 +34,15 @@ class Settings(NamedTuple):
     As in Java, it doubles after each failure.
     """
     keeps_trying: bool = False
-    """Whether the caller retries by itself, so that the first connection attempt may be short."""
+    """Whether the caller has its own retry loop. If so, the first connection attempt may use a short timeout."""
     backoff_s: float = 0.1
     backoff_max_s: float = 1.0
     security: Outgoing = OPEN
     """The TLS trust and the credentials."""
     has_fixed_deadlines: bool = False
-    """Whether timeouts also apply to a transfer that is making progress, because the user has set a limit for the
-    whole call.
+    """Whether timeouts stay fixed even while data is being transferred.
+
+    This is set if the user has given a time limit for the whole call.
     """
 
 
@@ -58,8 +59,10 @@ _SECURED: Final = (
     *("sasl.jaas.config", "sasl.mechanism", "ssl.keystore.key", "ssl.keystore.location"),
     *("ssl.truststore.certificates", "ssl.truststore.location"),
 )
-"""The keys whose presence shows that the user wants SASL or TLS. Other security keys are not listed, because a file may
-contain them just with their default values."""
+"""The keys whose presence in a properties file shows that the user wants SASL or TLS.
+
+Other security keys prove nothing, because a file may list them with their default values.
+"""
 
 
 def settings_of(properties: Mapping[str, str], defaults: Settings = Settings()) -> Settings:  # noqa: B008

@@ -1,8 +1,8 @@
 """A member of a share group: it acquires records, and acknowledges them. Not thread-safe.
 
-It acquires no more records than its caller asks for (KIP-1206). The client library is not used, because it always
-acquires whole batches. Releasing the surplus records unread would raise their delivery count, and eventually get them
-archived. Counterpart: KafkaShareConsumer.
+It acquires no more records than its caller asks for (KIP-1206). librdkafka is not used, because it always acquires
+whole batches. The surplus records would have to be released unread, which raises their delivery count and eventually
+gets them archived. Counterpart: KafkaShareConsumer.
 """
 
 from __future__ import annotations
@@ -31,12 +31,14 @@ R = TypeVar("R", ShareFetchResponse, ShareAcknowledgeResponse)
 
 FETCH_BYTES: Final = 8 << 20
 PAUSE_S: Final = 0.1
-"""The pause after a failure. It is also the heartbeat interval while one of the subscribed topics is not assigned to
-the member yet."""
+"""The pause after a failure.
+
+It is also the heartbeat interval while the member is still waiting for the assignment of a subscribed topic.
+"""
 QUIET_S: Final = 5.0
 """How long a retriable error must last before it is reported.
 
-A cluster's first group has to wait for internal topics.
+Short errors are normal for a cluster's first share group, which has to wait until the internal topics are created.
 """
 _RECORD_LIMIT: Final = 1
 _OPEN: Final = 0
@@ -51,7 +53,7 @@ _BEGIN_AGAIN: Final = (
 
 class Acknowledgement(IntEnum):
     GAP = 0
-    """The offset has no record to read: it is a marker, or compaction has removed it."""
+    """The offset has no record to deliver. It holds a transaction marker, or compaction has removed its record."""
     ACCEPT = 1
     RELEASE = 2
     REJECT = 3
@@ -62,7 +64,10 @@ class AcquiredRecords(NamedTuple):
 
     partition: TopicPartition
     data: Buffer
-    """The fetched batches. They may have records outside the `runs`, which this member has not acquired."""
+    """The fetched batches.
+
+    They may also contain records outside the acquired offset ranges (`runs`), which do not belong to this member.
+    """
     runs: list[ShareFetchResponse.AcquiredRecords]
 
 
@@ -81,7 +86,7 @@ class ShareConsumer:
         on_error: Callable[[str], None] = lambda text: None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """`on_error` is called with retriable errors."""
+        """Creates a member of the share group `group`. `on_error` is called with each retriable error."""
         self._client = client
         self._group = group
         self._topics = sorted(topics)
@@ -99,7 +104,7 @@ class ShareConsumer:
         self._turn = 0
         self._worked_s = clock()
         self.is_reading = False
-        """Whether the last poll has asked for every assigned partition without an error."""
+        """Whether the last poll fetched from all assigned partitions without an error."""
 
     def poll(self, timeout_s: float, records_max: int) -> list[AcquiredRecords]:
         """Acquires up to `records_max` records, from the first leader that has any.

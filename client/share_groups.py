@@ -26,8 +26,9 @@ from protocol.messages.share_group_describe import ShareGroupDescribeRequest, Sh
 
 @contextmanager
 def where_served() -> Iterator[None]:
-    """Turns errors about unsupported APIs into one that says that the cluster lacks share groups, or has them turned
-    off.
+    """A context manager that converts "unsupported API" errors into a clearer error.
+
+    The new error says that the cluster has no share groups, or has them turned off.
     """
     try:
         yield

@@ -1,4 +1,4 @@
-"""Asks a coordinator which topics the members of its groups read, with few requests for many groups."""
+"""Asks a coordinator which topics the members of its groups read. One request covers many groups."""
 
 from __future__ import annotations
 

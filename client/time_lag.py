@@ -1,4 +1,4 @@
-"""Asks coordinators for the lag of groups in time, and formats it. Apache Kafka reports none."""
+"""Asks coordinators for consumer lag measured in time, and formats it. Apache Kafka does not report this."""
 
 from __future__ import annotations
 
@@ -29,7 +29,10 @@ def ask_time_lags(client: Client, broker: int, group: str | None = None) -> list
 
 
 def ask_backlogs(client: Client, broker: int) -> list[Backlog]:
-    """Returns the groups and queues of a broker whose records may wait too long. Nothing is retried."""
+    """Returns the groups that a broker coordinates and whose unread records may have waited too long.
+
+    The request is not retried.
+    """
     return ask_backlog_report(client, broker).value
 
 

@@ -1,4 +1,7 @@
-"""Reads a broker's report that may come from a later release, and keeps what this release does not know."""
+"""Decodes a broker's report, which may come from a later release.
+
+Unknown fields and rows are kept instead of causing an error.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +30,8 @@ class Report(Generic[T]):
 def read_report(data: Any, kind: type[T]) -> Report[T]:
     """Converts decoded JSON or MessagePack to `kind`, and keeps the unknown fields and rows.
 
-    Raises msgspec.ValidationError, but not for a single row of a list.
+    Raises msgspec.ValidationError if the data does not match `kind`. But if the report is a list, a row that does not
+    match is only added to the unknown rows.
     """
     if get_origin(kind) is not list or not isinstance(data, list):
         value = msgspec.convert(data, kind, str_keys=True)

@@ -45,8 +45,11 @@ class Partition(NamedTuple):
 
     @property
     def heirs(self) -> list[int]:
-        """The brokers that can lead without data loss. When the last in-sync replica fails, a cluster with eligible
-        leader replicas empties the ISR and lists the candidates in the ELR (KIP-966)."""
+        """The brokers that are candidates for leading the partition without data loss.
+
+        This is the first of these lists that is not empty: the ISR, the eligible leader replicas (ELR, KIP-966), the
+        last known ELR, and all replicas. A cluster with ELR empties the ISR when the last in-sync replica fails.
+        """
         return self.isr or self.elr or self.last_known_elr or self.replicas
 
 
@@ -66,8 +69,11 @@ class NewTopic(NamedTuple):
 
 
 class _Sender:
-    """Sends a request that changes a topic, and remembers whether an attempt got no response. That attempt may have
-    succeeded, in which case the cluster rejects the retry."""
+    """Sends a request that changes a topic, and remembers whether an earlier attempt got no response.
+
+    Such an attempt may have succeeded. The cluster then rejects the retry, for example because the topic already
+    exists.
+    """
 
     def __init__(self, client: Client) -> None:
         self.client = client
@@ -101,8 +107,8 @@ def all_topics(client: Client) -> list[Topic]:
 def find_hidden_topics(client: Client, names: Collection[str]) -> list[str]:
     """Returns the topics among `names` that the user may not describe.
 
-    It probes with ListOffsets, for which any broker checks the permission. It avoids Metadata, because a denied
-    Metadata request would look like a failing application to the cluster's operator.
+    It tests the permission with a ListOffsets request, which any broker checks. It does not use Metadata, because a
+    denied Metadata request would look like a failing application to the cluster's operator.
     """
     if not names:
         return []
@@ -325,7 +331,10 @@ def _create(
 
 
 def _find_equal(client: Client, wanted: NewTopic) -> Topic | None:
-    """Returns the existing topic if it has the requested partitions, replicas and settings."""
+    """Returns the existing topic with the name of `wanted`, if it has the wanted partitions, replicas and settings.
+
+    Otherwise returns None.
+    """
     from client.configs import TOPIC, Resource, describe_configs
 
     resource = Resource(TOPIC, wanted.name)
@@ -402,7 +411,7 @@ def delete_topics(client: Client, names: Sequence[str]) -> None:
 
 
 def delete_topic_with_id(client: Client, topic_id: Uuid) -> None:
-    """Deletes this exact topic, never a newer one with the same name."""
+    """Deletes the topic with this id. A newer topic with the same name is never deleted by mistake."""
     from protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
 
     wanted = DeleteTopicsRequest.DeleteTopicState(topic_id=topic_id)
@@ -416,10 +425,10 @@ def delete_topic_with_id(client: Client, topic_id: Uuid) -> None:
 
 
 def create_replicated_topic(client: Client, topic: NewTopic) -> int | None:
-    """Creates a topic with its replication factor, capped at the number of brokers. Returns the factor used, or None if
-    the topic exists.
+    """Creates a topic, lowering its replication factor to the number of brokers if necessary.
 
-    Brokers that are down count too, because the topic would otherwise keep too few replicas permanently.
+    Returns the replication factor that was used, or None if the topic already exists. Brokers that are down are counted
+    too, because otherwise an outage would leave the topic with too few replicas permanently.
     """
     from client.cluster import describe_brokers  # Its messages are slow to import, and most commands need none.
 

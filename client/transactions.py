@@ -22,7 +22,9 @@ from protocol.messages.describe_producers import DescribeProducersRequest, Descr
 
 ONGOING: Final = "Ongoing"
 ENDED: Final = frozenset({"Empty", "CompleteCommit", "CompleteAbort", "Dead"})
-"""The states in which a transactional id has no transaction that a partition could wait for."""
+"""The states in which a transactional id has no transaction in progress, so that no partition should be waiting for its
+marker.
+"""
 QUICK_ATTEMPTS: Final = 20
 QUICK_PAUSE_S: Final = 0.05
 TIMEOUT_MS: Final = 60_000
@@ -60,7 +62,7 @@ class OpenTransaction(NamedTuple):
 
 
 def list_transactions(client: Client, states: Collection[str] = (), longer_than_ms: int = -1) -> list[Listing]:
-    """Returns the transactional ids of the running coordinators, by name."""
+    """Lists the transactional ids, sorted by name. The ids of unavailable coordinators are missing."""
 
     def attempt() -> list[Listing]:
         found = client.map(lambda each: list_transactions_at(client, each, states, longer_than_ms), client.view().nodes)
@@ -85,8 +87,11 @@ def list_transactions_at(
 
 
 def find_transactions(client: Client, is_enough: Callable[[list[Listing]], bool]) -> list[Listing]:
-    """Lists the transactional ids of the running coordinators. If `is_enough` rejects that list, this waits until all
-    coordinators are available, and returns the complete list. Raises UnreachableError on timeout."""
+    """Lists transactional ids, and waits for unavailable coordinators only if that is necessary.
+
+    It first asks the coordinators that are running, and returns their list if `is_enough` accepts it. Otherwise it
+    waits until all coordinators are available, and returns the complete list. Raises UnreachableError on timeout.
+    """
     found = list_transactions(client)
     if is_enough(found):
         return found
@@ -94,9 +99,9 @@ def find_transactions(client: Client, is_enough: Callable[[list[Listing]], bool]
 
 
 def transactional_ids(client: Client, producers: Set[int]) -> dict[int, str]:
-    """Returns the transactional ids by producer id.
+    """Returns a map from producer id to transactional id.
 
-    Any of `producers` that is missing from the result is unknown to all coordinators.
+    If a producer id in `producers` is missing from the result, then no coordinator knows it.
     """
     listed = find_transactions(client, lambda found: producers <= {each.producer_id for each in found})
     return {each.producer_id: each.id for each in listed}
@@ -178,7 +183,10 @@ def _open_in(
 
 
 def find_hanging(client: Client, topics: Collection[str], before_ms: int) -> list[OpenTransaction]:
-    """Returns the hanging transactions among those with no record since `before_ms`."""
+    """Returns the hanging transactions in the topics.
+
+    Only transactions that have written no record since `before_ms` are considered.
+    """
     candidates = [each for each in open_transactions(client, topics) if each.last_ms < before_ms]
     if not candidates:
         return []

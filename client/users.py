@@ -25,9 +25,10 @@ class NewPassword(NamedTuple):
 def alter_passwords(
     client: Client, user: str, passwords: Mapping[ScramMechanism, NewPassword], removed: Iterable[ScramMechanism] = ()
 ) -> None:
-    """Sets and removes a user's passwords. Only salted passwords leave this process.
+    """Sets and removes a user's SCRAM passwords.
 
-    A server therefore cannot cheaply reject an empty password, so it is rejected here, as in Kafka's admin client.
+    Only salted hashes are sent, so the server cannot easily tell that a password is empty. An empty password is
+    therefore rejected here, as in Kafka's admin client.
     """
     if not all(new.password for new in passwords.values()):
         raise ClientError("The password is empty. Nothing was changed.")

@@ -1,6 +1,6 @@
-"""Finds brokers in a ZooKeeper, for commands and services that were only given its address.
+"""Finds brokers in ZooKeeper, for commands and services that were given only a ZooKeeper address.
 
-Brokers of Apache Kafka register there themselves, and the bridge registers those of Barnabas.
+Apache Kafka's brokers register there themselves. Barnabas brokers are registered by Barnabas's ZooKeeper bridge.
 """
 
 from __future__ import annotations
@@ -18,8 +18,9 @@ from client.addresses import Address, parse_addresses
 from client.errors import ClientError
 
 ROSTER: Final = "/barnabas/cluster"
-"""The ZooKeeper path under which nodes that discover each other there store their addresses
-(zookeeper/discovery/roster.py).
+"""The ZooKeeper path at which nodes store their addresses if they use ZooKeeper to discover each other.
+
+See zookeeper/discovery/roster.py.
 """
 BROKERS: Final = "/brokers/ids"
 PATIENCE_S: Final = 30.0

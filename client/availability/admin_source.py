@@ -60,7 +60,7 @@ def observe_for_stop(client: Client, nodes: Set[int]) -> ClusterState:
 def _run(work: Coroutine[object, None, T]) -> T:
     """Runs a coroutine to its end without an event loop.
 
-    This works because the methods of `_AdminSource` block and never suspend.
+    This works because the async methods of `_AdminSource` make blocking calls, and never actually suspend.
     """
     try:
         work.send(None)

@@ -9,23 +9,25 @@ from client.node_health import find_unreachable
 from protocol.extensions.node_health import HealthReport, ListenerRole, without_listeners_lost_by_all
 
 SUSPECT_AFTER_MS: Final = 4000
-"""How long a disk or listener must have been failing for its node to count as faulty.
+"""How long a disk or listener must have been failing for `can-stop` to count its node as faulty.
 
-This is shorter than the controller's own limit, because a false alarm here only postpones a stop.
+This is shorter than the controller's own limit, because a false alarm here only postpones stopping a node.
 """
 
 
 def find_faulty_brokers(reports: Mapping[int, HealthReport]) -> dict[int, str]:
-    """Returns the brokers that have a hanging disk or an unreachable client or replication listener, each with the
-    reason.
+    """Returns the faulty brokers, each with the reason.
+
+    A broker is faulty if its disk hangs, or if its client or replication listener is unreachable.
     """
     return _find_faulty(reports, (ListenerRole.REPLICATION, ListenerRole.CLIENTS))
 
 
 def find_faulty_voters(reports: Mapping[int, HealthReport]) -> dict[int, str]:
-    """Returns the voters that have a hanging disk or an unreachable controller listener, each with the reason.
+    """Returns the faulty voters, each with the reason.
 
-    A voter behind a closed port follows the leader, but cannot take part in the next election.
+    A voter is faulty if its disk hangs or its controller listener is unreachable. A voter with an unreachable listener
+    can still follow the leader, but cannot take part in the next election.
     """
     return _find_faulty(reports, (ListenerRole.CONTROLLER,))
 

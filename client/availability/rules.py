@@ -6,8 +6,8 @@ The rules cover all partitions, including internal ones and any that are unavail
 reassigned must be writable both before and after the move. A replica is not counted as available if its disk is full or
 its broker does not respond.
 
-A voter is not counted if it lags, or if its certificate has expired, which would keep it from connecting for the next
-election. Apache Kafka's controllers do not report expired certificates.
+A voter is not counted as available if it lags or its certificate has expired. With an expired certificate, it could not
+connect for the next election. Apache Kafka's controllers do not report expired certificates.
 
 The nodes of one `serve --processes` stop together, so a check for one of them covers them all, even those that are
 down.
@@ -24,10 +24,13 @@ from protocol.extensions.voter_conditions import is_certificate_expired, is_meta
 from protocol.messages.describe_quorum import DescribeQuorumResponse
 
 FETCH_WAIT_MS: Final = 500
-"""How long the quorum's leader may hold a metadata fetch before it responds. The leader may record the fetch's time
-only then, so a node can seem alive for this long after it has died."""
+"""How long the quorum's leader may delay its response to a metadata fetch.
+
+The leader may record the time of the fetch only when it responds. So a node can seem alive for this long after it has
+died.
+"""
 PATIENCE_MS: Final = 4000
-"""How long a node may send no metadata fetch before it counts as down."""
+"""How long a node may go without fetching metadata before it counts as down."""
 POLL_S: Final = 0.2
 
 QUORUM: Final = "quorum"
@@ -35,14 +38,17 @@ OFFLINE: Final = "offline"
 UNDER_MIN_ISR: Final = "under-min-isr"
 SINGLE_REPLICA: Final = "single-replica"
 UNKNOWN: Final = "unknown"
-"""The kind of obstacle that is reported when information is missing."""
+"""The `Obstacle.kind` for the case that information is missing, so that it is unknown whether a node can stop."""
 
 ALLOW_SINGLE_REPLICA: Final = "allow-single-replica"
 ALLOW_MIN_ISR_EQUALS_REPLICAS: Final = "allow-min-isr-equals-replicas"
 
 
 class Allowances(NamedTuple):
-    """The kinds of unavailability that the operator accepts while nodes stop, because waiting cannot avoid them."""
+    """The kinds of unavailability that the operator has agreed to accept while nodes are stopped.
+
+    These are the cases that waiting cannot fix, such as a partition with a single replica.
+    """
 
     single_replica: bool = False
     min_isr_equals_replicas: bool = False
@@ -60,13 +66,13 @@ class PartitionState(NamedTuple):
     isr: Sequence[int]
     """The in-sync replicas; empty if the partition has no leader.
 
-    Eligible leader replicas are not included, because they acknowledge nothing.
+    Eligible leader replicas (ELR) are not included, because they do not acknowledge writes.
     """
     min_isr: int
     adding: Sequence[int] = ()
     removing: Sequence[int] = ()
     unwritable: Mapping[int, str] = {}
-    """The replicas whose log directory takes no records, with the reason."""
+    """The brokers whose replica is in a full or offline log directory, each with the reason."""
 
 
 class Liveness(NamedTuple):
@@ -78,9 +84,9 @@ class Liveness(NamedTuple):
     observers: frozenset[int]
     running: frozenset[int]
     is_verified: bool = True
-    """Whether `running` is based on evidence.
+    """Whether `running` was determined from the nodes' fetch times.
 
-    If the quorum reports no fetch times, all nodes are merely assumed to run.
+    False if the quorum reports no fetch times, in which case all nodes are assumed to be running.
     """
     disk_full: frozenset[int] = frozenset()
     """The running voters whose metadata log is on a full disk. They can vote only until their reserved disk space runs
@@ -92,11 +98,11 @@ class Liveness(NamedTuple):
 
     @property
     def reliable_voters(self) -> frozenset[int]:
-        """The voters that can take part in an election."""
+        """The voters that could take part in an election now."""
         return self.current_voters.difference(self.certificate_expired, self.faulty)
 
     def why_missing(self, voter: int) -> str:
-        """Returns why a voter is not among the reliable ones."""
+        """Returns why a voter could not take part in an election now."""
         if voter in self.faulty:
             return f"controller {voter} cannot vote: {self.faulty[voter]}"
         if voter in self.certificate_expired:
@@ -110,14 +116,14 @@ class Obstacle(NamedTuple):
     topic: str | None = None
     partition: int | None = None
     option: str | None = None
-    """The command-line option that accepts this obstacle, if there is one."""
+    """The command-line option with which the operator can stop the node despite this obstacle, if there is one."""
 
 
 class LivenessMonitor:
-    """Finds the running nodes in successive DescribeQuorum responses.
+    """Determines which nodes are running, from a series of DescribeQuorum responses.
 
-    A node that has just died stays in the ISR and among the voters for seconds. So it counts as running only if it
-    fetches metadata after the first response. All times are from the leader's clock.
+    A node that has just died stays in the ISR and among the voters for seconds. So a node counts as running only if it
+    has fetched metadata since the first response. All times are from the quorum leader's clock.
     """
 
     def __init__(self) -> None:
@@ -170,10 +176,10 @@ def find_obstacles(
     liveness: Liveness | None,
     allowances: Allowances,
 ) -> list[Obstacle]:
-    """Returns everything that would be unavailable without the `stopping` nodes, even if it is unavailable already.
+    """Returns the reasons why the `stopping` nodes cannot stop safely: everything that would then be unavailable.
 
-    `down` are brokers that do not run, with the reason, although the metadata may still list them as in sync.
-    `liveness` is None for a cluster without a KRaft quorum.
+    This includes anything that is unavailable already. `down` maps the brokers that are not running to the reason; the
+    metadata may still list them as in sync. `liveness` is None for a cluster without a KRaft quorum.
     """
     found = [] if liveness is None else list(_check_quorum(stopping, liveness))
     for each in partitions:

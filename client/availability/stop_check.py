@@ -55,22 +55,27 @@ class ClusterSource(QuorumSource, Protocol):
     async def brokers(self) -> Mapping[int, RegisteredBroker]: ...
 
     async def directories(self, brokers: Set[int]) -> Mapping[int, Sequence[Directory]]:
-        """Returns the log directories of the brokers that respond. Replicas may be left out if none of a broker's
-        directories is full or offline."""
+        """Returns the log directories of each of `brokers` that responds.
+
+        If none of a broker's directories is full or offline, their lists of replicas may be empty.
+        """
         ...
 
     async def health(self, brokers: Set[int]) -> Mapping[int, HealthReport]:
-        """Returns the reports of the brokers that respond. Those of Apache Kafka and older releases are empty."""
+        """Returns the health report of each of `brokers` that responds.
+
+        Apache Kafka and older releases give an empty report.
+        """
         ...
 
     async def partitions(self) -> Sequence[PartitionState]:
-        """Returns all partitions, from metadata that is no older than the last description of the quorum."""
+        """Returns all partitions, from metadata that is at least as recent as the last `describe_quorum` result."""
         ...
 
 
 class ClusterState(NamedTuple):
     stopping: frozenset[int]
-    """The nodes that are to stop: those named, and those that run in the same service."""
+    """The nodes that will stop: the ones that the user named, and any others that run in the same system service."""
     liveness: Liveness | None
     brokers: Mapping[int, RegisteredBroker]
     directories: Mapping[int, Sequence[Directory]]
@@ -111,7 +116,10 @@ class ClusterState(NamedTuple):
         return "does not respond" if self.brokers[node].is_serving else "starting or stopping"
 
     def _with_disks(self) -> Sequence[PartitionState]:
-        """Marks the replicas that cannot take another record, although the ISR may still list them."""
+        """Returns the partitions with `unwritable` filled in for replicas in a full or offline log directory.
+
+        The ISR may still list such replicas.
+        """
         unhealthy = {
             node: own for node, own in self.directories.items() if any(one.is_full or one.error for one in own)
         }
@@ -172,11 +180,11 @@ def _may_share_host(node: int, other: int, brokers: Mapping[int, RegisteredBroke
 
 
 def _may_be_companion(node: int, silent: int, own: Sequence[Directory], is_companion: IsCompanion) -> bool:
-    """Whether the unresponsive broker `silent` might stop together with `node`. This matters because `silent` may only
-    be restarting, and may still vote.
+    """Whether the unresponsive broker `silent` might belong to the same service as `node`, and so stop with it.
 
-    The log directories of `silent` are unknown, so the decision uses `own`, the directories of `node`. If `own` is
-    empty, it uses only the two node ids.
+    This matters because `silent` may only be restarting, and may still count as a voter. Its log directories are
+    unknown, so the decision is based on `own`, the log directories of `node`. If `own` is empty, the decision is based
+    only on the two node ids.
     """
     return is_companion(silent, node, [each.path for each in own] or [folder_of(".", node)])
 
@@ -184,8 +192,9 @@ def _may_be_companion(node: int, silent: int, own: Sequence[Directory], is_compa
 def _why_unwritable(name: TopicPartition, directories: Sequence[Directory]) -> str | None:
     """Returns why a broker cannot write to its replica of a partition, or None if it can.
 
-    If no directory lists the replica, the reason is an offline directory if the broker has one, since offline
-    directories list no replicas. Otherwise the disk is taken to have been too full to create the replica.
+    `directories` are the broker's log directories. An offline directory lists no replicas. So if the replica is not
+    listed anywhere and a directory is offline, that is the reason. If none is offline, the disk is assumed to have been
+    too full to create the replica.
     """
     holding = [each for each in directories if name in each.sizes and not each.error]
     if any(not each.is_full for each in holding):

@@ -39,13 +39,16 @@ QUIET_S: Final = 0.05
 TOPICS_S: Final = 5.0
 """The interval between checks for new topics and partitions."""
 IDLE_S: Final = 30.0
-"""The time without use after which a consumer counts as idle. It then checks its topics only at this interval."""
+"""How long a consumer must be unused to count as idle.
+
+An idle consumer checks for new topics and partitions only at this interval.
+"""
 PENDING_S: Final = 0.2
-"""The interval between requests for offsets that an open transaction is committing."""
+"""How long to wait before asking again for a group's offsets while an open transaction is committing them."""
 PAUSE_S: Final = 1.0
 """The backoff after a failure, and between checks for a missing topic."""
 SILENCE_S: Final = 10.0
-"""How long all leaders may be unresponsive before an empty poll fails with the cause."""
+"""How long all partition leaders may be unresponsive before a poll without records raises the last error."""
 REBALANCE_MS: Final = 60_000
 JOIN_S: Final = 305.0
 """The timeout for joining a group. A join waits for the slowest member, and a Java consumer may take five minutes."""
@@ -168,8 +171,8 @@ class Consumer:
         """Returns the next records. The positions move only when the caller passes the result to `advance`.
 
         If no records are available yet, it returns an empty result at once, and `waiting_for` tells when to poll again.
-        Once it has a record, it waits until it has `min_bytes`. If `min_bytes` is not positive, it waits for as long as
-        more records keep arriving.
+        Once it has one record, it waits for a total of `min_bytes`. If `min_bytes` is zero or negative, it instead
+        waits for as long as more records keep arriving.
         """
         if self._subscription is None and not self._assigned:
             raise IllegalStateError("Consumer is not subscribed to any topics or assigned any partitions")
@@ -229,7 +232,7 @@ class Consumer:
         return committed(self._client, self._settings.group, requires_stable=True)
 
     def maintain(self) -> float:
-        """Sends heartbeats, rejoins the group and auto-commits, as far as each is due.
+        """Sends a heartbeat, rejoins the group, and auto-commits offsets, each only if it is due.
 
         Returns the seconds until the next call is due.
         """
@@ -331,9 +334,12 @@ class Consumer:
             self._committed.pop(partition, None)
 
     def _find_positions(self) -> None:
-        """Starts new partitions at the group's offsets, or else as `auto_offset_reset` says.
+        """Sets the start position of newly assigned partitions, from the committed offsets or else by
+        `auto_offset_reset`.
 
-        A partition waits while an open transaction commits its offset (KIP-447), or its records would come twice."""
+        If an open transaction is committing a partition's offset, that partition waits for the outcome (KIP-447).
+        Otherwise its records could be delivered twice.
+        """
         new = set(self._assigned) - self._buffer.positions().keys()
         if not new:
             self._due["positions"] = math.inf

@@ -23,8 +23,11 @@ T = TypeVar("T")
 RECORDS_MAX: Final = 10_000
 """The most records in one poll, however small they are."""
 OVERHEAD_BYTES: Final = 2 << 20
-"""How far the raw fetched bytes may exceed a poll's size limit before the poll ends. This second limit is needed
-because headers and aborted records do not count towards the size limit."""
+"""How far the raw fetched bytes may exceed a poll's size limit before the poll ends.
+
+The size limit counts only the keys and values of delivered records, so without this second limit, headers and aborted
+records could take unlimited memory.
+"""
 
 
 class MemoryBudget:
@@ -53,14 +56,20 @@ class _PartitionState:
         """The leader epoch of the last delivered record."""
         self.fetched: list[Fetched] = []
         self.is_paused = True
-        """Whether fetching is paused. The next poll resumes it once `fetched` is empty."""
+        """Whether fetching is paused for this partition.
+
+        A poll resumes it once the buffered records, `fetched`, are used up.
+        """
 
 
 class PollResult(Generic[T]):
     """The records of one poll. The consumer's positions move past them only when `advance` marks them as delivered."""
 
     def __init__(self, convert: Callable[[TopicPartition, Record], T], max_bytes: int) -> None:
-        """`convert` raises ClientError for a record that it rejects. The position then stays before that record."""
+        """Creates an empty result, which applies `convert` to each record that is added.
+
+        `convert` may reject a record by raising ClientError. The partition's position then stays before that record.
+        """
         self.items: list[T] = []
         self.size = 0
         """The total size of the records' keys and values, in bytes."""
@@ -68,7 +77,7 @@ class PollResult(Generic[T]):
         self.failure: ClientError | None = None
         """An error that blocks one of the partitions. The other partitions continue."""
         self.ends: dict[TopicPartition, tuple[_PartitionState, int, int]] = {}
-        """The offset and the leader epoch that each partition reaches with these records."""
+        """The position of each partition after these records, as (partition's state, next offset, leader epoch)."""
         self._convert = convert
         self._max_bytes = max_bytes
         self._fetched_bytes = 0
@@ -98,15 +107,19 @@ class PollResult(Generic[T]):
 
 class FetchBuffer:
     def __init__(self, reader: Reader, reset: int | None, budget: MemoryBudget) -> None:
-        """`reset` is where an out-of-range position moves to: EARLIEST or LATEST. With None, the partition fails
-        instead.
+        """Creates an empty buffer.
+
+        `reset` is where an out-of-range position moves to: EARLIEST or LATEST. With None, the partition fails instead.
         """
         self._reader = reader
         self._reset = reset
         self._budget = budget
         self._held_bytes = 0
         self.changes = 0
-        """The number of seeks and dropped partitions so far, by which callers notice a change."""
+        """A counter that increases with each seek and each dropped partition.
+
+        Callers compare it to detect such changes.
+        """
         self.has_moved = False
         """Whether a log truncation has made the current poll result invalid, so that the poll must start again."""
         self._states: dict[TopicPartition, _PartitionState] = {}
@@ -119,7 +132,7 @@ class FetchBuffer:
         return {partition: state.epoch for partition, state in self._states.items()}
 
     def seek(self, offsets: Mapping[TopicPartition, int], epochs: Mapping[TopicPartition, int] | None = None) -> None:
-        """Adds partitions, or moves their positions. This invalidates earlier polls for them."""
+        """Adds partitions, or moves their positions. Earlier poll results can no longer advance these partitions."""
         for partition, offset in offsets.items():
             self.changes += 1
             self._reader.drop(partition)
@@ -182,7 +195,8 @@ class FetchBuffer:
     def _collect(self, result: PollResult[T], state: _PartitionState, fetched: Fetched) -> bool:
         """Adds fetched records to a poll result.
 
-        Returns whether later records of the partition may follow in this poll.
+        Returns whether more records of the partition may be added in this poll. False if the result is full or an error
+        occurred.
         """
         try:
             if not result.is_full:
@@ -209,7 +223,11 @@ class FetchBuffer:
             result.failure = RefusedError(code, text, "read", topic=partition.topic)
 
     def _handle_truncation(self, result: PollResult[T], state: _PartitionState, fetched: Fetched) -> None:
-        """Drops the fetched records, because the log has lost some of them."""
+        """Handles a log truncation that the reader has detected, by dropping the partition's buffered records.
+
+        If the log was truncated to below the position, the position moves back. Without an offset reset policy, the
+        poll fails instead.
+        """
         partition, is_behind = fetched.partition, fetched.start < state.offset
         state.fetched = []
         self._pause(partition, state)

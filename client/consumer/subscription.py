@@ -32,7 +32,7 @@ class Subscription:
         self.topics = sorted(set(names))
         """The subscribed topics. For a pattern, these are the topics that matched at the last check."""
         self._of_others: set[str] = set()
-        """The topics of all group members, which the group's leader also watches for changes."""
+        """The topics that any member of the group subscribes to. The group's leader watches them all for changes."""
         self._counts: dict[str, int] = {}
         self._first_counts: dict[str, int] | None = None
 

@@ -44,10 +44,9 @@ class DecodedJson(bytes):
 
 
 def without_branch_names(data: bytes | None) -> bytes | None:
-    """Returns decoded Avro JSON without the branch names that wrap union values, so that one path finds a field in
-    every branch.
+    """Removes the wrappers with which Avro's JSON encoding names a union's branch, as in `{"Cat": {...}}`.
 
-    Returns None if the data has no such names.
+    One JSON path can then find a field in any branch. Returns None if the data has no such wrappers.
     """
     return data.without_branch_names if isinstance(data, DecodedJson) and data.decoded.schema_type == "AVRO" else None
 
@@ -59,9 +58,10 @@ class LenientDecoder:
     """
 
     def __init__(self, open_serde: Callable[[], Serde]) -> None:
-        """`open_serde` creates the `Serde` on first use, and is called at most once.
+        """Creates a decoder, without contacting the registry.
 
-        It raises ClientError if there is no registry.
+        `open_serde` is called at most once, when data with a schema id is first seen. It must raise ClientError if
+        there is no registry.
         """
         self._open_serde = open_serde
         self.describe = lru_cache(SCHEMAS_MAX)(self._describe)
@@ -86,7 +86,9 @@ class LenientDecoder:
         return self._serde_or_cause
 
     def _describe(self, schema_id: SchemaId, source: Source, message: str | None) -> tuple[FieldType, set[bytes]]:
-        """Returns a schema's value type, and the JSON prefixes with which its named union branches begin."""
+        """Returns the type of a schema's values, and the JSON prefixes, such as `{"Cat":`, that name its union
+        branches.
+        """
         from schemas.branches import find_unions
 
         type_ = self.serde.registry.schema(schema_id, source.subject).value_type(message)

@@ -39,7 +39,7 @@ class InvalidJsonError(SerializationError):
 
 
 class UnknownSchemaError(SerializationError):
-    """A key or value names a schema that is not available.
+    """A key or value refers to a schema that is not available.
 
-    The data may also just happen to look like the wire format.
+    It is also possible that the data has no schema, and only happens to look like Confluent's wire format.
     """

@@ -28,12 +28,17 @@ class HttpOptions(NamedTuple):
     backoff_s: float = 1.0
     backoff_max_s: float = 20.0
     connect_timeout_s: float = 0.0
-    """The timeout for connecting. As with `read_timeout_s`, 0 means the transport's general timeout."""
+    """The timeout for connecting. 0 means that the transport's general timeout applies, and so it does for
+    `read_timeout_s`.
+    """
     read_timeout_s: float = 0.0
     proxy: tuple[str, int] | None = None
 
     def backoff_before(self, retry: int) -> float:
-        """Returns a random wait, whose limit doubles with each retry. The first retry is number 0."""
+        """Returns a random backoff in seconds before retry number `retry`, counted from 0.
+
+        Its upper limit doubles with each retry.
+        """
         return random.uniform(0, exponential_delay(self.backoff_s, self.backoff_max_s, retry))
 
 

@@ -22,7 +22,11 @@ _KEYWORDS: Final = {
 
 
 def language_of(text: str) -> str | None:
-    """Returns AVRO, JSON or PROTOBUF; None if the text fits none, or several as `{"type": "string"}` does."""
+    """Detects a schema's language from its text, and returns AVRO, JSON or PROTOBUF.
+
+    Returns None if the text fits no language or more than one: for example, `{"type": "string"}` is both Avro and JSON
+    Schema.
+    """
     bare = without_comments(text)
     if _OF_PROTOBUF.match(bare):
         return PROTOBUF

@@ -67,7 +67,10 @@ class Version(Definition, frozen=True, kw_only=True):
 
 
 class AnnotatedVersion(Version, frozen=True, kw_only=True):
-    """A subject's version with its metadata and rule set, which are part of what its schema id identifies."""
+    """A subject's version together with its metadata and rule set.
+
+    A schema id identifies all three, and not only the schema text.
+    """
 
     metadata: dict[str, Any] | None = None
     rule_set: dict[str, Any] | None = None
@@ -111,7 +114,10 @@ class _Mode(msgspec.Struct):
 
 class Registry:
     def __init__(self, url: str, access: Access = Access(), timeout_s: float = TIMEOUT_S) -> None:  # noqa: B008
-        """`url` may be a comma-separated list. Raises ClientError for an invalid URL."""
+        """Creates a client for the registry at `url`, which may be a comma-separated list of URLs.
+
+        Raises ClientError for an invalid URL.
+        """
         self._transport = Transport(url, access, timeout_s)
         self._schemas: Cache[tuple[SchemaId, str | None], Schema] = Cache(CACHED_CHARACTERS)
 
@@ -130,12 +136,18 @@ class Registry:
         return self._transport.url
 
     def map_by_key(self, call: Callable[[K], T], keys: Collection[K]) -> dict[K, T]:
-        """Makes the call for several keys at a time, each on a connection of its own. Raises the first key's error."""
+        """Calls `call` for each key, several at a time on separate connections, and returns the results by key.
+
+        Raises the error of the first key that fails.
+        """
         return dict(zip(keys, read_ahead(call, keys), strict=True))
 
     def definition(self, schema_id: SchemaId, subject: str | None = None) -> Definition:
-        """Fetches a schema by id or GUID. An id is unique only within a schema context. The registry uses `subject` to
-        find that context, even if the subject has no context prefix."""
+        """Fetches a schema by id or GUID.
+
+        An id is unique only within a schema context. The registry uses `subject` to find that context, even if the
+        subject has no context prefix.
+        """
         if isinstance(schema_id, str):
             return self._ask(Definition, "GET", f"/schemas/guids/{_part(schema_id)}")
         return self._ask(Definition, "GET", f"/schemas/ids/{schema_id}", subject=subject or "")
@@ -209,12 +221,13 @@ class Registry:
         return self._ask(Version, "GET", f"{_of(subject)}/versions/{_part(version)}", deleted=deleted)
 
     def annotations(self, subject: str, version: int) -> list[str]:
-        """Returns which of `metadata` and `ruleSet` a version has."""
+        """Returns which of the optional fields `metadata` and `ruleSet` are set on a subject's version."""
         return list(_annotations(self.annotated_version(subject, version)))
 
     def annotated_version(self, subject: str, version: int) -> AnnotatedVersion:
-        """Returns a version, even a soft-deleted one, with its schema text exactly as stored, from which its GUID is
-        computed.
+        """Fetches a subject's version with its metadata and rules, even if it is soft-deleted.
+
+        The schema text is exactly as stored, because the GUID is computed from that text.
         """
         return self._ask(AnnotatedVersion, "GET", f"{_of(subject)}/versions/{version}", deleted=True, asStored=True)
 
@@ -244,8 +257,10 @@ class Registry:
             raise
 
     def check(self, subject: str, definition: Definition, version: int | str | None = None) -> Verdict:
-        """Checks a schema's compatibility with one version of a subject, or by default with all that its
-        compatibility level requires.
+        """Checks whether a schema is compatible with a subject.
+
+        If `version` is given, the schema is compared with that version only. Otherwise it is compared with all versions
+        that the subject's compatibility level requires.
         """
         path = f"/compatibility{_of(subject)}/versions{'' if version is None else f'/{_part(version)}'}"
         verdict = self._ask(_Verdict, "POST", path, _body(definition), verbose=True)
@@ -259,7 +274,10 @@ class Registry:
         return self._delete(int, f"{_of(subject)}/versions/{_part(version)}", permanent)
 
     def level(self, subject: str | None = None) -> str | None:
-        """Returns the compatibility level of the registry, or the subject's own; None if the subject has none."""
+        """Returns the compatibility level that is set on `subject`, or the registry's level if no subject is given.
+
+        Returns None if the subject has no level of its own.
+        """
         try:
             return self._ask(_Config, "GET", _config(subject)).compatibility_level
         except RegistryRefusedError as error:
@@ -268,9 +286,11 @@ class Registry:
             raise
 
     def mode(self, subject: str, *, is_own: bool = False) -> str | None:
-        """Returns the mode that holds for the subject; None if the registry has no modes, or does not tell.
+        """Returns a subject's effective mode, such as READWRITE.
 
-        With `is_own`, an inherited mode is None too.
+        None if the registry has no modes or rejects the request.
+
+        With `is_own`, it returns only a mode that is set on the subject itself, and None for an inherited one.
         """
         try:
             return self._ask(_Mode, "GET", f"/mode/{_part(subject)}", defaultToGlobal=not is_own).mode
@@ -312,7 +332,8 @@ class Registry:
     def _delete(self, response_type: type[T], path: str, permanent: bool) -> T:
         """Sends a deletion request.
 
-        If a reference prevents it, this adds the referring versions to the error, which the registry does not name.
+        If the deletion fails because other schemas refer to this one, the registry does not say which. This method
+        looks them up and adds them to the error.
         """
         try:
             return self._ask(response_type, "DELETE", path, permanent=permanent)

@@ -35,8 +35,10 @@ if TYPE_CHECKING:
 
 PAUSE_S: Final = 30.0
 MISSES_FREE: Final = 20
-"""How many lookups of unknown schema ids a topic's keys or values may cause in a burst. After that, one more lookup is
-allowed every MISS_S seconds."""
+"""How many lookups of unknown schema ids the keys or the values of one topic may cause in a burst.
+
+After that, one more lookup is allowed every MISS_S seconds.
+"""
 MISS_S: Final = 1.0
 REMEMBERED_MAX: Final = 1000
 
@@ -47,12 +49,13 @@ class Decoded(NamedTuple):
     schema_id: SchemaId
     schema_type: str
     message: str | None = None
-    """The name of the Protobuf message, unless it is the file's first."""
+    """The name of the Protobuf message type. None if it is the first message type in the schema."""
 
     @property
     def value(self) -> Any:
-        """The data as Python objects, as from `json.loads`, except that a number which a float would change is a
-        Decimal.
+        """The data as Python objects, like the result of `json.loads`.
+
+        A number that would lose precision as a float is a Decimal instead.
         """
         from schemas.json_values import load_plain
 
@@ -60,8 +63,9 @@ class Decoded(NamedTuple):
 
     @property
     def json_with_message(self) -> bytes:
-        """The JSON with an `@type` field for a Protobuf message other than the file's first, so that it can be
-        encoded again.
+        """The JSON in a form that can be encoded again.
+
+        For a Protobuf message type other than the schema's first, this adds an `@type` field with the type's name.
         """
         if self.message is None or not self.json.startswith(b"{") or self.json.startswith(b'{"@type"'):
             return self.json
@@ -75,7 +79,7 @@ class Target(NamedTuple):
     subject: str | None = None
     """The subject that determines in which schema context the id is looked up."""
     message: str | None = None
-    """The Protobuf message; the default is the first."""
+    """The name of the Protobuf message type to encode. None selects the schema's first message type."""
 
 
 class Serde:
@@ -87,15 +91,17 @@ class Serde:
         *,
         avro_json: bool = False,
     ) -> None:
-        """`decode` calls `warn` with the cause if the registry cannot be used.
+        """Creates a serializer that gets its schemas from `registry`.
 
-        With `avro_json`, values of Avro are in Avro's JSON encoding, in which a union names its branch."""
+        If the registry cannot be used, `decode` calls `warn` with the cause. With `avro_json`, Avro values use Avro's
+        own JSON encoding, in which a union value names its branch.
+        """
         self._avro_json = avro_json
         self.registry = registry
         self._warn = warn
         self._clock = clock
         self._down = (-math.inf, "")
-        """The time until which the registry is not called, and the cause."""
+        """After the registry has failed: (the time until which it is not called again, the error text)."""
         self._unknown: Cache[tuple[SchemaId, Source | None], tuple[float, str]] = Cache(REMEMBERED_MAX)
         self._misses_paid: Cache[Source | None, float] = Cache(REMEMBERED_MAX)
         """The state of the rate limit on lookups of unknown schema ids. For each source, it has the time from which a
@@ -153,7 +159,7 @@ class Serde:
         return data, [named if each[0] == named[0] else each for each in headers]
 
     def _guid_for(self, schema: Schema, header: bytes | None) -> str | None:
-        """Returns the GUID in a header if it stands for this schema."""
+        """Returns the schema GUID in a record header if it identifies `schema`, and otherwise None."""
         try:
             guid, _ = unframed(b"", header) or (None, None)
             is_same = isinstance(guid, str) and self._schema(guid, None).text == schema.text
@@ -217,7 +223,7 @@ def _no_such_schema(schema_id: SchemaId) -> str:
 
 
 def value_of(text: bytes) -> Any:
-    """Reads JSON that is expected to be a string. Raises InvalidJsonError."""
+    """Parses JSON text. Raises InvalidJsonError."""
     try:
         return msgspec.json.decode(text)
     except (msgspec.DecodeError, UnicodeError, RecursionError) as error:

@@ -3,8 +3,8 @@
 Redirects are not followed, so credentials go only to the configured URLs. After a temporary failure a request goes
 to the next URL, and after the last one it is retried with a backoff. Counterpart: RestService.
 
-No retry begins after 30 s. Unlike Confluent's client, it does not retry a URL that has never accepted its connection,
-or a deletion that may have happened.
+No retry begins more than 30 s after the first attempt. Unlike Confluent's client, this one does not retry in two cases:
+if the URL has never accepted a connection, and if a DELETE may already have taken effect.
 """
 
 from __future__ import annotations

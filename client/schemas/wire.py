@@ -70,7 +70,11 @@ def names_schema(data: bytes | None, headers: Headers, part: str) -> bool:
 
 
 def unframed(data: bytes, header: bytes | None = None) -> tuple[SchemaId, bytes] | None:
-    """Returns the schema that the data or its header names, and the payload. Raises SerializationError."""
+    """Splits a key or value in Confluent's wire format into its schema id and its payload.
+
+    The id comes from `header` if that names one, and otherwise from the data. Returns None if there is no id. Raises
+    SerializationError.
+    """
     if header is None:
         schema_id = schema_id_in(data)
         return None if schema_id is None else (schema_id, data[HEAD_BYTES:])
