@@ -118,11 +118,11 @@ PRIVATE_CLIENT_ID: Final = "__barnabas_private"
 """The client id for which a broker always lists Barnabas's private API in its ApiVersions response. Brokers of release
 0.5 and of Apache Kafka do not list it."""
 SERIES_CLIENT_ID: Final = "barnabas-series"
-"""The client id for which a broker lists Barnabas's private API in its ApiVersions response, provided that it records
-time series.
+"""The client id that a client uses to read a broker's time series.
 
-It differs from PRIVATE_CLIENT_ID so that release 0.6 never gets a time series call, which it would report as an access
-denial.
+For this id, a broker that records time series lists Barnabas's private API in its ApiVersions response. The id differs
+from PRIVATE_CLIENT_ID so that a broker of release 0.6 never gets a time series call. That release would report the call
+as an access denial.
 """
 NODE_SOFTWARE: Final = "barnabas-node"
 """The client software name with which nodes identify themselves in ApiVersions.
@@ -130,8 +130,10 @@ NODE_SOFTWARE: Final = "barnabas-node"
 Controllers advertise the private API only to such clients.
 """
 BACKUP_CLIENT_ID: Final = "__barnabas_backup"
-"""The client id for which a broker lists Barnabas's private API in its ApiVersions response, provided that it has a
-backup configured."""
+"""The client id that a client uses for backup calls.
+
+For this id, a broker with a configured backup lists Barnabas's private API in its ApiVersions response.
+"""
 
 PRODUCE_LOWEST_ADVERTISED_VERSION: Final = 0
 """The minimum Produce version that ApiVersions advertises, although the real minimum is 3.
@@ -293,7 +295,7 @@ def response_class(key: int) -> type[Message]:
 
 
 def request_header_version(key: int, version: int) -> int:
-    """Returns the header version for a request.
+    """Returns the version of a request's header, given the request's API key and version.
 
     This also works for unsupported request versions, since a server must read the header before it can reject them.
     """

@@ -52,7 +52,7 @@ UNCOPIED_BYTES_MIN: Final = 4096  # smaller records are cheaper to copy than to 
 ARRAY_LENGTH_MAX: Final = 1_000_000
 """The maximum number of elements in one array, as in Apache Kafka since 4.3.2 (CVE-2026-111108).
 
-In a request, the limit applies to all arrays together, because nested arrays could otherwise fill the request with tiny
+In a request, the limit applies to the sum of all arrays. Otherwise, many nested arrays could fill a request with tiny
 elements.
 """
 ELEMENTS_WITH_RECORDS_MAX: Final = 100_000
@@ -69,8 +69,11 @@ STRING_ERRORS: Final = "barnabas.java"
 
 
 def replace_as_java(error: UnicodeError) -> tuple[str, int]:
-    """Replaces invalid UTF-8 with as many U+FFFD as Java does: one per encoded surrogate, where Python uses one per
-    byte. Raises DecodeError if the string could become too long to echo in a response."""
+    """A codec error handler that replaces invalid UTF-8 with U+FFFD exactly as Java does.
+
+    The difference is that Java replaces an encoded surrogate with one U+FFFD, while Python uses one per byte. Raises
+    DecodeError if the replacements could make the string too long to send back in a response.
+    """
     assert isinstance(error, UnicodeDecodeError)
     data, start = error.object, error.start
     if len(data) > STRING_BYTES_MAX // len(REPLACEMENT.encode()):
@@ -138,9 +141,10 @@ def records_size(records: RecordBytes) -> int:
 
 
 def write_records(records: Buffer | list[Buffer], parts: list[Buffer], cuts: list[int]) -> None:
-    """Appends records to an encoder's output, and notes in `cuts` which pieces must not be copied.
+    """Appends record data to an encoder's output, `parts`.
 
-    Those are large buffers, and file ranges of any size, because reading a file may block.
+    It adds to `cuts` the index of each piece that must not be copied later. These pieces are large buffers, and file
+    ranges of any size, because reading a file may block.
     """
     for piece in (records,) if isinstance(records, bytes | bytearray | memoryview) else records:
         if len(piece) >= UNCOPIED_BYTES_MIN or not isinstance(piece, bytes | bytearray | memoryview):

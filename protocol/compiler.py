@@ -1,8 +1,8 @@
 """Compiles message classes to Python source: the code shared by `protocol.encoder` and `protocol.decoder`.
 
-Consecutive fixed-size fields, called a run, become one call of `struct`, together with the length or count that follows
-them. Nested structs and arrays are unrolled into the same function. So a field costs about a tenth of a microsecond,
-and `print(decoder_source(cls, version))` shows the format of a version as code.
+A *run* is a sequence of consecutive fixed-size fields. Each run becomes one call of `struct`, together with the length
+or count that follows it. Nested structs and arrays are unrolled into the same function. So a field costs about a tenth
+of a microsecond, and `print(decoder_source(cls, version))` shows the format of a version as code.
 
 `resolve` returns a message's schema as data. Annotations are evaluated in the namespace of the message's module, all of
 a class at once, when the class is first used.
@@ -45,7 +45,10 @@ def resolve(cls: type[Message]) -> tuple[ResolvedField, ...]:
 
 
 def shared_default(cls: type[Message], name: str) -> Any:
-    """Returns the shared default of a struct field, which encoders recognize by identity. It must not be mutated."""
+    """Returns the default value of a message's struct field.
+
+    All messages share this one object, and encoders recognize it by identity, so it must not be mutated.
+    """
     return next(resolved.default for resolved in resolve(cls) if resolved.name == name)
 
 
@@ -70,14 +73,18 @@ def holds_records(cls: type[Message]) -> bool:
 
 
 def elements_max_of(cls: type[Message]) -> int:
-    """Returns the limit for the elements of one array or, in a request, of all arrays together."""
+    """Returns the most array elements that a message may have.
+
+    For a request, the limit applies to all its arrays together, and otherwise to each array.
+    """
     is_unsliced = cls.SPEC.kind == "request" and holds_records(cls)
     return codec_runtime.ELEMENTS_WITH_RECORDS_MAX if is_unsliced else codec_runtime.ARRAY_LENGTH_MAX
 
 
 class Source:
-    """Builds the source code of one generated function: its lines, the globals that they use, and the fixed-size fields
-    that are not emitted yet (`run`).
+    """Builds the source code of one generated function.
+
+    It collects the lines, the globals that they use, and in `run` the fixed-size fields whose code is not emitted yet.
     """
 
     def __init__(self, cls: type[Message], version: int, *, pauses: bool = False) -> None:

@@ -48,8 +48,8 @@ class DecoderSource(Source):
     def flush(self, prefix: str = "") -> str:
         """Emits one unpack call for the pending fixed-size fields.
 
-        If `prefix` gives a `struct` format, the call reads one more value, and the name of that value's variable is
-        returned.
+        `prefix` may be the `struct` format of one more value, which the same call then reads after those fields. The
+        result is the name of the variable that holds this extra value.
         """
         extra = self.fresh("n") if prefix else ""
         run = [*self.run, (prefix, extra)] if prefix else self.run

@@ -61,7 +61,7 @@ def api_key(request: Message) -> int:
 def first_request() -> ApiVersionsRequest:
     """Returns the ApiVersions request that begins a connection.
 
-    Send it in the newest version, and again in the oldest version if `wants_oldest` is true for the response.
+    Send it in the newest version. If `wants_oldest` returns True for the response, send it again in the oldest version.
     """
     # Brokers refuse a version with a plus sign.
     return ApiVersionsRequest(client_software_name=SOFTWARE_NAME, client_software_version=__version__.replace("+", "-"))

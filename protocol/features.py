@@ -155,8 +155,10 @@ _METADATA_CHANGED = frozenset(
 
 
 def metadata_changed_between(low: MetadataVersion, high: MetadataVersion) -> bool:
-    """Whether any metadata.version above `low`, up to `high`, changed the metadata format, so that a downgrade from
-    `high` to `low` could lose metadata."""
+    """Whether the metadata format changed in any metadata.version above `low`, up to and including `high`.
+
+    If so, a downgrade from `high` to `low` could lose metadata.
+    """
     return any(low < version <= high for version in _METADATA_CHANGED)
 
 
@@ -177,9 +179,9 @@ def parse_metadata_version(text: str) -> MetadataVersion:
 class Feature(NamedTuple):
     """A feature other than metadata.version.
 
-    `latest` is the newest production level of Kafka 4.4, and `served` that of this node. `bootstrap` has, for each
-    level from 1 on, the metadata.version from which a fresh Kafka cluster finalizes it. `needs_metadata_version` says
-    which metadata.version a level depends on.
+    `latest` is the newest production level of Kafka 4.4, and `served` is the highest level that this node supports.
+    `bootstrap` maps each level, from 1 on, to the lowest metadata.version at which a new Kafka cluster starts with that
+    level. `needs_metadata_version` says which metadata.version a level depends on.
     """
 
     name: str
@@ -189,8 +191,9 @@ class Feature(NamedTuple):
     needs_metadata_version: Mapping[int, MetadataVersion] = {}
 
     def default_level(self, metadata_version: MetadataVersion) -> int:
-        """Returns the level that a new cluster with this metadata.version finalizes: Kafka's default, capped at the
-        level that this node serves.
+        """Returns the level of this feature in a new cluster with the given metadata.version.
+
+        This is Kafka's default, but at most the highest level that this node supports.
         """
         levels = [level for level, since in self.bootstrap.items() if metadata_version >= since]
         return min(max(levels, default=0), self.served)
@@ -216,8 +219,10 @@ FEATURES: Mapping[str, Feature] = {
 
 
 def supported_features() -> dict[str, VersionRange]:
-    """Returns the levels that this node registers and advertises. Features that are served only at level 0 are left
-    out, as in Kafka."""
+    """Returns the feature levels that this node registers and advertises.
+
+    As in Kafka, a feature is left out if this node supports only its level 0.
+    """
     supported = {METADATA_VERSION: VersionRange(int(MINIMUM_METADATA_VERSION), int(LATEST_METADATA_VERSION))}
     for feature in FEATURES.values():
         if feature.served > 0:

@@ -61,9 +61,7 @@ COORDINATOR_TOPICS: Final = frozenset({GROUP_METADATA_TOPIC, TRANSACTION_STATE_T
 """The topics that Kafka's protocol marks as internal. Topic lists omit them, and clients cannot write to them."""
 FIXED_SIZE_TOPICS: Final = COORDINATOR_TOPICS | {REMOTE_LOG_METADATA_TOPIC}
 """The internal topics whose partition count must never change, because a record's partition is a hash modulo that
-count.
-
-Apache Kafka allows the change nevertheless.
+count. Apache Kafka does not prevent such a change.
 """
 
 

@@ -1,7 +1,7 @@
-"""Reproduces the iteration order of Java's HashMap, because Kafka's tools sometimes print in that order or take the
-first entry.
+"""Reproduces the iteration order of Java's HashMap.
 
-Scripts compare such output, for example a topic's settings, with earlier output.
+Kafka's tools sometimes print in that order, or take the first entry. The order matters because scripts compare such
+output, for example a topic's settings, with earlier output.
 """
 
 from __future__ import annotations
@@ -17,8 +17,8 @@ T = TypeVar("T")
 def hash_order(items: Iterable[T], name: Callable[[T], str | int], capacity: int = 16) -> list[T]:
     """Returns the items in a HashMap's iteration order.
 
-    `name` gives an item's key or its hash. `items` are in insertion order, and `capacity` is the map's initial
-    capacity.
+    `items` must be in insertion order. `name` returns an item's key as a string, or else the key's Java hash code.
+    `capacity` is the map's initial capacity.
     """
     entries = list(items)
     size = 1

@@ -14,7 +14,7 @@ from protocol.fields import Versions
 from protocol.wire import Buffer
 
 RecordBytes: TypeAlias = Buffer | Sequence[Buffer] | None
-"""The value of a records field: a view after decoding, or also a sequence of buffers for encoding."""
+"""The value of a records field. Decoding gives a memoryview; for encoding, it may also be a sequence of buffers."""
 
 Kind: TypeAlias = Literal["request", "response", "header", "data", "metadata", "coordinator-key", "coordinator-value"]
 

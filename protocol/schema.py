@@ -120,12 +120,15 @@ M = TypeVar("M", bound=Message)
 
 
 JOINED_AT_ONCE: Final = 1000
-"""The number of pieces joined per step; a long message may have hundreds of thousands."""
+"""How many encoded pieces are joined between two yields to the event loop.
+
+A long message may have hundreds of thousands.
+"""
 BYTES_AT_ONCE: Final = 64 * 1024
 ELEMENTS_AT_ONCE: Final = 5000
-"""The most array elements that the C extension decodes in one step; `BYTES_AT_ONCE` is the limit for encoding.
+"""The most array elements that the C extension decodes between two yields to the event loop.
 
-Either step takes less than a millisecond.
+`BYTES_AT_ONCE` is the corresponding limit for encoding. Either amount takes less than a millisecond.
 """
 MESSAGE_BYTES_MAX: Final = 2**31 - 1
 
@@ -222,7 +225,10 @@ def encode_parts(message: Message, version: int) -> list[Buffer]:
 
 
 def join_parts(parts: list[Buffer], cuts: list[int]) -> list[Buffer]:
-    """Joins an encoder's output into as few parts as possible, without copying the parts in `cuts`."""
+    """Joins an encoder's output into as few buffers as possible.
+
+    The parts whose indexes are in `cuts` stay separate, so that they are not copied.
+    """
     if not cuts:
         return [b"".join(parts)]
     joined: list[Buffer] = []
@@ -240,8 +246,8 @@ def join_parts(parts: list[Buffer], cuts: list[int]) -> list[Buffer]:
 def decode(cls: type[M], version: int, data: Buffer, position: int = 0, *, exact: bool = False) -> M:
     """Decodes the message at `position`.
 
-    Trailing bytes are ignored, as Kafka does for requests and responses. With `exact` they raise DecodeError, as for
-    Kafka's metadata records.
+    By default, trailing bytes are ignored, as Kafka does for requests and responses. With `exact`, they raise
+    DecodeError, as Kafka does for metadata records.
     """
     message, end = decode_prefix(cls, version, data, position)
     if exact and end != len(data):

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from protocol.native._native import Table
 
 ERROR_CODE: Final = "error_code"
-"""The name of the response fields that the error metrics count, at the top level and in array elements at any depth."""
+"""The name of the fields that the error metrics count in a response, whether at the top level or in nested arrays."""
 
 
 class ValueType(IntEnum):

@@ -4,8 +4,9 @@ Brokers have the throttle rates. Topics have the lists of throttled replicas, wi
 `barnabas cluster reassign` marks its lists with the extra entry `MARK`, which names no real broker. When the
 reassignment ends, marked lists are removed, along with the rates of the brokers in them.
 
-If a user has set the rates of a listed broker, the list gets a `KEEPS_RATES` entry for that broker instead of `MARK`.
-An older controller, which would remove the user's rates, then sees no mark, and leaves the cleanup to the command.
+A user may have set the rates of a listed broker, and those rates must be kept. The list then gets a `KEEPS_RATES` entry
+for that broker, and no `MARK`. A controller of an older release does not know `KEEPS_RATES`, and would remove the
+user's rates if it saw `MARK`. Without the mark, it leaves the cleanup to the command.
 """
 
 from __future__ import annotations

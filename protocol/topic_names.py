@@ -1,8 +1,9 @@
 """Validates topic names.
 
-'.' and '_' look the same in metric names, so two topics whose names differ only there may not both exist. Nor may
-`orders` and `Orders` where the file system ignores letter case, as on most Macs: their logs would share folders. Kafka
-allows that. Counterpart: Topic.
+Two topics may not have names that differ only in '.' versus '_', because these look the same in metric names.
+
+If the file system ignores letter case, as on most Macs, two names may also not differ only in case. `orders` and
+`Orders` would share their folders there. Kafka has no such check. Counterpart: Topic.
 """
 
 from __future__ import annotations
@@ -45,7 +46,10 @@ def is_internal(name: str) -> bool:
 
 
 def colliding_topic(name: str, existing: Mapping[str, object]) -> str | None:
-    """An existing topic whose name differs from `name` in nothing but '.' and '_'."""
+    """Returns an existing topic whose name differs from `name` only in '.' versus '_'.
+
+    None if there is no such topic.
+    """
     spots = [index for index, character in enumerate(name) if character in "._"]
     if len(spots) < 16 and 1 << len(spots) <= len(existing):
         return next((variant for variant in _variants(name, spots) if variant in existing), None)

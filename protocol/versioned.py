@@ -1,5 +1,8 @@
-"""Messages with an int16 version prefix: members' subscriptions and assignments inside group requests, principals
-inside Envelope, values of end-of-transaction markers, producer snapshots."""
+"""Encodes and decodes messages that have an int16 version prefix.
+
+These are the subscriptions and assignments inside group requests, the principals inside Envelope, the values of
+transaction markers, and producer snapshots.
+"""
 
 from __future__ import annotations
 

@@ -48,8 +48,9 @@ def decode_unsigned_varint(data: Buffer, position: int) -> tuple[int, int]:
 
 
 def continue_unsigned_varint(data: Buffer, position: int, first: int) -> tuple[int, int]:
-    """Finishes decoding an unsigned varint whose first byte, `first`, the caller has read and found to have the
-    continuation bit.
+    """Decodes the rest of an unsigned varint of more than one byte.
+
+    The caller has already read the first byte, `first`.
     """
     return _continue(data, position, first, 5, _UINT32_MAX)
 

@@ -1,5 +1,7 @@
-"""Hashes group, member and transactional ids with Java's string hash, as Kafka does, to choose a partition of an
-internal topic and to order responses."""
+"""Hashes group, member and transactional ids with Java's string hash, as Kafka does.
+
+The hash selects the partition of an internal topic, and determines the order of entries in responses.
+"""
 
 from __future__ import annotations
 
@@ -45,7 +47,7 @@ def partition_for(key: str, partitions: int) -> int:
 def table_position(key: str) -> int:
     """Returns a sort key that orders ids as Kafka's coordinators iterate over them (TimelineHashMap).
 
-    That map picks the slot from the highest bits of this number, so the order of slots is the same at every map size.
-    Within one slot, Kafka's order may differ.
+    Kafka's hash map takes an id's slot from the highest bits of the returned number, so the order of slots is the same
+    at every map size. For ids in the same slot, Kafka's order may differ from this one.
     """
     return java_string_hash(key) * _FIBONACCI % 2**64

@@ -14,7 +14,10 @@ APPLY_STATUS_KEY: Final = "barnabas.apply.status"
 
 
 class ApplyState(StrEnum):
-    """How far a cluster file has been applied. The values are in order of increasing severity."""
+    """How far a broker has applied its cluster file (the input of `barnabas apply`).
+
+    The values are in order of increasing severity.
+    """
 
     APPLIED = "applied"
     PENDING = "pending"

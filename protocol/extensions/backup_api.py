@@ -1,9 +1,11 @@
-"""BarnabasBackup: the only API that is not Apache Kafka's. It is named after its first use.
+"""BarnabasBackup: Barnabas's private API, the only one that is not Apache Kafka's.
 
-On a broker's listener, a request carries a call, which is a tagged struct in MessagePack, and
-`broker/api/handlers/barnabas_backup.py` chooses the handler by its tag. A broker advertises the API only to the client
-ids in `protocol/apis.py`. On a controller's listener, the request and the response each carry their sender's restore
-generation (`broker/network/generations.py`).
+It was first used for backups, and now also carries other calls. On a broker's listener, a request carries one call,
+which is a tagged struct in MessagePack. `broker/api/handlers/barnabas_backup.py` chooses the handler by the tag. A
+broker advertises the API only to the client ids in `protocol/apis.py`.
+
+On a controller's listener, the request and the response each carry their sender's restore generation
+(`broker/network/generations.py`).
 """
 
 from __future__ import annotations

@@ -1,13 +1,13 @@
-"""The state of the backup, which a broker reports as read-only entries of DescribeConfigs for itself."""
+"""The state of the backup, which a broker reports as read-only entries in its own DescribeConfigs result."""
 
 from enum import StrEnum
 from typing import Final
 
 BACKUP_STATUS_PREFIX: Final = "barnabas.backup.status."
 SHARED_DISK_KEY: Final = "barnabas.backup.status.shared.disk"
-"""The DescribeConfigs key whose value is a log directory of this broker that shares a disk with the backup.
+"""The DescribeConfigs key that warns of a backup on the same disk as the data.
 
-The entry is absent if no such directory is known.
+Its value is the log directory that shares the disk. The entry is absent if the broker knows of no such directory.
 """
 
 

@@ -1,6 +1,6 @@
 """The keys of the backup status that describe the responding broker itself.
 
-All other keys describe the backup coordinator.
+The status's other keys describe the broker that coordinates the backup.
 """
 
 from typing import Final

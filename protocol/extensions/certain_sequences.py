@@ -1,10 +1,11 @@
-"""A tagged field of DescribeProducers that tells a follower which producers' last sequence numbers its leader knows for
-certain.
+"""A tagged field of DescribeProducers that tells a follower which producer sequence numbers it can trust.
 
-Kafka's response lists the last batch that the leader has of each producer. But if the leader has itself only recently
-copied a compacted log, a later batch of the producer may have been compacted away. A follower therefore sets
-`Tag.CERTAIN_SEQUENCES` in its request, and the leader sets the same tag in each partition's result. Without that tag,
-no sequence counts as certain.
+Kafka's response lists the last batch that the leader has of each producer. That may not be the producer's real last
+batch: if the leader has itself recently copied a compacted log, a later batch may have been compacted away. A sequence
+number is *certain* if the leader can rule that out.
+
+A follower asks by setting `Tag.CERTAIN_SEQUENCES` in its request, and the leader answers with the same tag in each
+partition's result. If the response lacks the tag, no sequence number counts as certain.
 """
 
 from __future__ import annotations
@@ -21,17 +22,17 @@ class CertainSequences(msgspec.Struct, frozen=True, array_like=True):
     uncertain_ids: list[int]
     """The ids of the listed producers that may have written a later batch than the response shows.
 
-    The sequences of all other producers are certain.
+    For all other producers, the response is known to show the last batch.
     """
 
 
 def read_certain_sequences(
     result: DescribeProducersResponse.PartitionResponse, leader_epoch: int
 ) -> dict[int, tuple[int, int]]:
-    """Returns the producer epoch and last sequence, by producer id, of each producer whose sequence the leader knows
-    for certain.
+    """Returns (producer epoch, last sequence number) by producer id, from a leader's DescribeProducers result.
 
-    The result is empty if the response lacks the tag or is from another leader epoch.
+    A producer is included only if the leader is certain that it knows the producer's last batch. The result is empty if
+    the response lacks the private tag, or is from another leader epoch.
     """
     tag = decode_tag(result, Tag.CERTAIN_SEQUENCES, CertainSequences)
     if tag is None or tag.leader_epoch != leader_epoch:

@@ -19,26 +19,29 @@ class ClientListener(msgspec.Struct, frozen=True):
     port: int
     bound_port: int
     issuers: tuple[str, ...] = ()
-    """The trusted CAs that the listener's certificate chain names, in PEM.
+    """The trusted CA certificates that belong to the listener's certificate chain, in PEM.
 
     `barnabas client` gives them to applications.
     """
     checks_host: bool = True
     """Whether clients should verify the listener's host name. False if the operator has turned that off."""
     takes_passwords: bool = True
-    """Whether TLS and a password for SCRAM-SHA-512 are still enough to log in."""
+    """Whether an application can still log in with only TLS and a SCRAM-SHA-512 password, as `barnabas init`
+    set it up.
+    """
 
 
 class RegistryStatus(msgspec.Struct, frozen=True):
     port: int
     has_tls: bool = True
     is_customized: bool = False
-    """Whether the schema registry has a different certificate or interface than its node, or requires client
-    certificates.
+    """Whether the operator has changed how the schema registry is reached.
+
+    That is so if it has another certificate or network interface than its node, or requires client certificates.
     """
     is_running: bool = False
     is_failing: bool = False
-    """Whether the schema registry's last health check or its last process has failed."""
+    """Whether the schema registry failed its last health check, or its last process failed."""
     checked_ago_s: float | None = None
     """The seconds since the schema registry's last health check, whoever requested it."""
 

@@ -1,6 +1,7 @@
 """The names of the files that Barnabas adds to a log directory.
 
-They are plain files beside the partitions' folders: Apache Kafka ignores those, but refuses an unknown folder.
+They are all plain files beside the partitions' folders. Apache Kafka ignores unknown files in a log directory, but
+refuses to start if it finds an unknown folder.
 """
 
 from typing import Final
@@ -16,7 +17,10 @@ REPAIR_ARCHIVE_PREFIX: Final = "fsck-"
 BACKUP_STORE: Final = "backup-store"
 TIERED_STORE: Final = "tiered-store"
 TIERED_STORE_ID_PREFIX: Final = ".barnabas-store-"
-"""The name prefix of the object that identifies the store of tiered storage. The cluster id follows the prefix."""
+"""The name prefix of the object that identifies an object store used for tiered storage.
+
+The cluster id follows the prefix.
+"""
 RUN_STATE: Final = "barnabas-run.json"
 SEGMENT_MANIFEST: Final = "barnabas-segments"
 SCRUB_STATE: Final = "barnabas-scrub.json"
@@ -32,7 +36,8 @@ REPLACED_SEGMENT_SUFFIX: Final = "replaced.deleted"
 COMMITTED_METADATA_END: Final = ".barnabas-committed"
 """The file in the metadata log's folder that stores a lower bound of the committed offset.
 
-Its name sorts first, so that rsync copies it before the records that it covers.
+Its name sorts first, so rsync copies it before the log segments. A copy of the folder then has all records below the
+stored offset.
 """
 REMOVED_TOMBSTONES: Final = "barnabas-removed-tombstones"
 LEFTOVER_PREFIX: Final = "leftover-"

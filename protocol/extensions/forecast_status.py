@@ -15,11 +15,10 @@ EXPIRES_SOON_MS: Final = 30 * 86_400_000
 
 
 def choose_warning_ms(lifetime_ms: int | None) -> int:
-    """Returns how long before a certificate's expiry the warning begins: 30 days, or a fifth of its lifetime if that is
-    shorter.
+    """Returns how long before a certificate's expiry a warning should begin.
 
-    ACME clients renew a certificate when a third of its lifetime is left, so there is no warning as long as renewal
-    works.
+    The result is 30 days, or a fifth of the certificate's lifetime if that is shorter. ACME clients renew a certificate
+    when a third of its lifetime is left, so there is no warning as long as renewal works.
     """
     return EXPIRES_SOON_MS if lifetime_ms is None else min(EXPIRES_SOON_MS, lifetime_ms // 5)
 

@@ -1,4 +1,4 @@
-"""The state of a broker's HTTP services, as a read-only entry of DescribeConfigs for itself."""
+"""The state of a broker's HTTP services, which it reports as a read-only entry in its own DescribeConfigs result."""
 
 from __future__ import annotations
 

@@ -21,8 +21,8 @@ It is a broker setting that a group can override.
 class BacklogKind(StrEnum):
     """Why a group's unread records have waited too long.
 
-    Each value is also a kind of `doctor` finding. If a group's partitions have different values, the group gets
-    whichever of them is declared last in this enum.
+    Each value is also a kind of `doctor` finding. If a group's partitions have different values, the one that is
+    declared last in this enum applies to the group.
     """
 
     UNDECIDED = "undecided"
@@ -46,7 +46,7 @@ class Backlog(msgspec.Struct, frozen=True):
 
 
 class Stall(msgspec.Struct, frozen=True):
-    """An offset at which a group's next record has waited for longer than the limit."""
+    """A place where a group is stuck: the record at its committed offset has waited for longer than the limit."""
 
     offset: int
     has_commit: bool
@@ -57,8 +57,8 @@ class Stall(msgspec.Struct, frozen=True):
     def measure_wait_s(self, now_ms: int) -> float:
         """Returns how long the record has waited by `now_ms`.
 
-        The result is never below `waited_s`, so that a clock that is behind (on another machine, or after a reboot)
-        does not clear the problem.
+        The result is never below `waited_s`. Otherwise a clock that is behind, on another machine or after a reboot,
+        would make the problem seem resolved.
         """
         return self.waited_s + max(0, now_ms - self.found_ms) / 1000
 
@@ -67,10 +67,11 @@ class WatchedTopic(msgspec.Struct, frozen=True, omit_defaults=True):
     topic_id: str
     is_steady: bool = False
     stalls: dict[int, Stall] = {}
-    """The group's stalls in this topic, by partition."""
+    """The partitions of this topic in which the group is stuck, each with the details."""
     has_own_members: bool = False
-    """Whether, for a long time, only some of the group's members have subscribed to the topic, as when two services
-    share one group id.
+    """Whether only some of the group's members subscribe to the topic, and this has been so for a long time.
+
+    It happens if two services share one group id.
     """
 
 

@@ -13,7 +13,7 @@ import msgspec
 class Progress(StrEnum):
     """Whether a group keeps up with its input.
 
-    If a group's partitions have different values, the group gets whichever of them is declared last in this enum.
+    If a group's partitions have different values, the one that is declared last in this enum applies to the group.
     """
 
     NO_MEMBERS = "no members"
@@ -49,14 +49,17 @@ class TimeLag(msgspec.Struct, frozen=True, gc=False):
     moved: Age
     """The time since the committed offset last changed."""
     retention_used: float = 0.0
-    """The fraction of the retention limit that the oldest unread record has used up; 0 unless the group is active."""
+    """How close the oldest unread record is to deletion, as a fraction of the topic's retention limit.
+
+    It is 0 if the group is not active.
+    """
 
 
 class GroupLag(msgspec.Struct, kw_only=True, omit_defaults=True):
     group: str
     total: TimeLag
     slowest: str
-    """The name of the partition whose progress is reported as the whole group's."""
+    """The name of the group's slowest partition, whose progress is reported for the whole group."""
     expiring: str
     """The partition with the highest `retention_used`."""
     unmeasured: str | None = None

@@ -1,8 +1,11 @@
-"""Derives from a metadata offset which run of `barnabas keep-history` the log descends from.
+"""Encodes in metadata offsets which *history* a metadata log belongs to.
 
-That command resolves diverged metadata logs, and continues the kept log in a new range of offsets. The range encodes
-how often the command has been used, and whose log was kept. So a quorum member recognizes a different history from any
-offset that its leader sends, and no message or record needs a new field.
+Metadata logs can diverge, for example after disks were restored. `barnabas keep-history` resolves that by choosing one
+log, and each such choice starts a new history. The chosen log continues in a new range of offsets. The range encodes
+how often the command has been used, and whose log was kept.
+
+So a quorum member can tell from any offset that its leader sends whether the leader has another history. No message or
+record needs a new field.
 """
 
 from __future__ import annotations
@@ -10,7 +13,10 @@ from __future__ import annotations
 from typing import Final
 
 HISTORY_OFFSETS: Final = 1 << 40
-"""The number of metadata offsets reserved for each history. It leaves room for a thousand restores."""
+"""The size of the offset range that the metadata log gets after each `barnabas keep-history`.
+
+It leaves room for a thousand restores.
+"""
 _RANGES_PER_CHOICE: Final = 16
 
 
@@ -25,7 +31,7 @@ def count_choices(offset: int) -> int:
 def compute_next_start(end_offset: int, node_rank: int) -> int:
     """Returns the offset at which a metadata log continues after `barnabas keep-history` has chosen it.
 
-    If two nodes each keep their own log, they get different offset ranges.
+    If the command is run on two nodes, so that each keeps its own log, `node_rank` gives them different offset ranges.
     """
     number = (count_choices(end_offset) + 1) * _RANGES_PER_CHOICE + node_rank % _RANGES_PER_CHOICE
     return number * HISTORY_OFFSETS + end_offset % HISTORY_OFFSETS

@@ -1,9 +1,12 @@
 """Hides newer values of `RefusalKind` and `BacklogKind` from old clients that cannot decode them.
 
 Release 0.5 rejects a broker's whole report if one row has a kind that it does not know, and then skips the remaining
-brokers. Later readers decode each row alone, and say so in their requests: with ALL_KINDS_KEY among the keys of
-DescribeConfigs, and with `LagQuery.reads_all_kinds` in ListGroups. Any other reader gets only the kinds below, so a new
-`RefusalKind` or `BacklogKind` needs no change here. A reader treats a backlog of an unknown kind as a problem.
+brokers. Later releases decode each row separately, and treat a backlog of an unknown kind as a problem. They announce
+this in their requests: with ALL_KINDS_KEY among the keys of DescribeConfigs, and with `LagQuery.reads_all_kinds` in
+ListGroups.
+
+A client that does not announce it gets only the kinds listed in this module. So a new `RefusalKind` or `BacklogKind`
+needs no change here.
 """
 
 from __future__ import annotations
@@ -52,7 +55,7 @@ def downgrade_refusals(refusals: Iterable[Refusal]) -> list[Refusal]:
 def downgrade_backlogs(backlogs: Iterable[Backlog]) -> list[Backlog]:
     """Replaces the backlog kinds that release 0.5 does not know with UNDECIDED.
 
-    The rows are not dropped, because the watcher of release 0.5 would then announce that the group's problem is
-    resolved.
+    Dropping these rows instead would be wrong: `doctor --watch` of release 0.5 would announce that the group's problem
+    is resolved.
     """
     return [each if each.kind in _BACKLOGS_OF_0_5 else replace(each, kind=BacklogKind.UNDECIDED) for each in backlogs]

@@ -12,9 +12,9 @@ import msgspec
 from protocol.ids import Uuid
 
 LOG_RECOVERY_FEATURE: Final = "barnabas.log.recovery"
-"""The feature that a broker lists in its registration if it supports log recovery.
+"""The feature name that a broker lists in its registration to show that it supports log recovery.
 
-Any controller stores it, and it is never finalized.
+Any controller stores the name with the registration. The feature never gets a finalized level.
 """
 RECOVERY_STATUS_KEY: Final = "barnabas.recovery.status"
 """The DescribeConfigs key whose value is a `RecoveryStatus` in JSON.
@@ -24,21 +24,24 @@ The entry exists only while there is something to report.
 UNKNOWN: Final = -1
 REPORTED_EPOCHS_MAX: Final = 8
 LOSSES_MAX: Final = 8
-"""The maximum number of `Loss` entries kept for each partition.
+"""How many `Loss` entries are kept for each partition.
 
-The coordinators have applied older entries long ago.
+Older ones can be dropped, because the coordinators have processed them long ago.
 """
 
 
 class IntactLogs(msgspec.Struct, frozen=True, array_like=True):
-    """The logs that have provably lost no acknowledged record since the broker registered in `broker_epoch`."""
+    """A broker's logs that are proven to have lost no acknowledged record since its registration in `broker_epoch`."""
 
     broker_epoch: int
     partitions: dict[Uuid, frozenset[int]]
 
 
 class LogReport(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The end of a replica's log at the beginning of `leader_epoch`. `last_epoch` is that of its last record."""
+    """A broker's report of where its replica's log ended when `leader_epoch` began.
+
+    `last_epoch` is the leader epoch of the log's last record.
+    """
 
     topic_id: Uuid
     partition: int
@@ -48,20 +51,25 @@ class LogReport(msgspec.Struct, frozen=True, array_like=True, gc=False):
     epochs: tuple[tuple[int, int], ...] = ()
     """The log's last leader epochs with their start offsets, oldest first."""
     suspect_end: int = UNKNOWN
-    """Where the log probably ends if its unsynced offsets or epochs look damaged: the log end offset, minus the offset
-    gap before the last batch. UNKNOWN if they look intact."""
+    """The probable true end of the log, if the offsets or epochs in its unsynced part look damaged.
+
+    It is the log end offset minus the offset gap before the last batch. The value is UNKNOWN if nothing looks damaged.
+    """
 
 
 class LogReports(msgspec.Struct, frozen=True, array_like=True):
     time_ms: int
-    """The broker's wall-clock time. In case its clock was reset, the value is raised to at least the time of the last
-    record in the logs of its coordinators."""
+    """The broker's wall-clock time.
+
+    It is raised, if necessary, to the time of the last record in the broker's coordinator logs, in case the clock was
+    reset.
+    """
     logs: list[LogReport]
 
 
 class Candidate(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A replica that may become leader because it once had all acknowledged records, although Kafka's rules make it
-    ineligible.
+    """A replica that Barnabas may elect as leader although Kafka's rules would not, because it once had all
+    acknowledged records.
     """
 
     broker_id: int
@@ -72,15 +80,18 @@ class Candidate(msgspec.Struct, frozen=True, array_like=True, gc=False):
 class PendingElection(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The replicas that a partition's next leader election must consider, stored in the partition's metadata record.
 
-    The controller keeps this information while the partition acknowledges no writes. A PartitionChangeRecord without
-    it, such as one written by Apache Kafka, clears it.
+    The controller keeps this information for as long as the partition acknowledges no writes. Any PartitionChangeRecord
+    that lacks it clears it, such as one written by Apache Kafka.
     """
 
     last_isr: tuple[int, ...] = ()
     """The ISR when the partition lost its leader, with that leader first."""
     candidates: tuple[Candidate, ...] = ()
     is_chosen: bool = False
-    """Whether `barnabas keep-history` has chosen the candidate. In that case the other replicas are empty."""
+    """Whether the operator has chosen the candidate replica with `barnabas keep-history`.
+
+    If so, the other replicas are empty.
+    """
 
 
 class Loss(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -96,6 +107,6 @@ class Loss(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 class RecoveryStatus(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     adjustments: str = ""
-    """What the broker has adjusted after a loss of records, in the words of its log message."""
+    """The log message in which the broker described what it adjusted after losing records."""
     end_offsets: dict[str, int] = {}
     """The log end offsets of the broker's replicas, for some of the partitions that have no leader."""

@@ -83,7 +83,10 @@ _TEXTS: Final[dict[str, tuple[str, str]]] = {
     MemberCause.INVALID_TOPOLOGY: ("its Streams topology is invalid ({detail})", "correct the topology"),
     MemberCause.INVALID_REQUEST: ("its request is invalid ({detail})", "correct that setting in the application"),
 }
-"""The reason and the remedy for each cause. `name` is the rejected value, and `detail` comes from the coordinator."""
+"""The (reason, remedy) message templates for each cause of a rejected member.
+
+In them, `{name}` is the rejected value, and `{detail}` comes from the coordinator.
+"""
 _OF_LATER_RELEASE: Final = ("{cause} {name} {detail}", "the log of the group's coordinator says what to change")
 
 

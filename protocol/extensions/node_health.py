@@ -1,7 +1,8 @@
-"""A broker's observations of its own disks and its peers' listeners, and the controller's conclusion from them.
+"""The health of a broker's disks and of its peers' listeners, and the controller's judgement of which broker is
+impaired.
 
-A broker sends its `HealthReport` in each heartbeat. The response names an impaired broker, if there is any, preferring
-the sender itself. Tools read both with a DescribeConfigs request that names `HEALTH_STATUS_KEY`.
+A broker sends its `HealthReport` in each heartbeat. If any broker is impaired, the response names one, preferably the
+sender. Tools read both the report and that judgement with a DescribeConfigs request that names `HEALTH_STATUS_KEY`.
 """
 
 from __future__ import annotations
@@ -13,7 +14,10 @@ from typing import Final
 import msgspec
 
 HEALTH_FEATURE: Final = "barnabas.health"
-"""The feature that a broker registers to let its peers probe its listeners. Other brokers are never probed."""
+"""The feature name that a broker lists in its registration to allow its peers to probe its listeners.
+
+Brokers that do not list it are never probed.
+"""
 HEALTH_STATUS_KEY: Final = "barnabas.health.status"
 """The DescribeConfigs key whose value is a `HealthStatus` in JSON."""
 FAULT_AFTER_MS: Final = 9000
@@ -41,8 +45,8 @@ class DiskHealth(msgspec.Struct, frozen=True, omit_defaults=True):
     def is_hung(self, after_ms: int = FAULT_AFTER_MS) -> bool:
         """Whether the disk has hung for at least `after_ms`.
 
-        The limit is higher while other syncs still finish, because a single sync may just be slow: it may have a
-        gigabyte to write.
+        If other syncs are still finishing, an unfinished one must be several times older than `after_ms` to count. That
+        sync may just be slow, for example because it has a gigabyte to write.
         """
         return self.stalled_ms >= after_ms or self.pending_ms >= _BUSY_DISK_FACTOR * after_ms
 
@@ -68,7 +72,8 @@ class ListenerHealth(msgspec.Struct, frozen=True, omit_defaults=True):
     def should_be_reachable(self) -> bool:
         """Whether a failure to reach this listener indicates a fault.
 
-        A client listener that was never reached is exempt, because many networks have no route to it from the nodes.
+        The result is False for a client listener that this node has never reached. In many networks, nodes have no
+        route to each other's client listeners.
         """
         return self.was_reached or self.role != ListenerRole.CLIENTS
 
@@ -98,7 +103,7 @@ class HealthStatus(msgspec.Struct, frozen=True, omit_defaults=True):
 def find_listeners_lost_by_all(reports: Iterable[HealthReport]) -> set[str]:
     """Returns the names of the client listeners that were probed on several nodes and are unreachable on all of them.
 
-    That is the effect of a firewall that admits only applications, so it says nothing about any one node.
+    A firewall that admits only applications has this effect, so such a listener does not show that any node is faulty.
     """
     probes = [each for report in reports for each in report.listeners if each.role == ListenerRole.CLIENTS]
     nodes: dict[str, set[int]] = {}
@@ -109,8 +114,9 @@ def find_listeners_lost_by_all(reports: Iterable[HealthReport]) -> set[str]:
 
 
 def without_listeners_lost_by_all(reports: Mapping[int, HealthReport]) -> dict[int, HealthReport]:
-    """Returns the reports without the probes of client listeners that are unreachable on every node, since those say
-    nothing about any one node.
+    """Returns the reports without the probes of client listeners that are unreachable on every node.
+
+    Such a listener is probably behind a firewall, and does not show that any node is faulty.
     """
     lost = find_listeners_lost_by_all(reports.values())
     if not lost:

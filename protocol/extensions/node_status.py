@@ -45,7 +45,7 @@ T = TypeVar("T")
 class Selection(Enum):
     """Which DescribeConfigs requests return a status.
 
-    The manual prints the values of this enum verbatim, and also those of `Access` and `Overflow`.
+    The values of this enum appear verbatim in the manual, like those of `Access` and `Overflow`.
     """
 
     LISTED = "also without keys"
@@ -79,7 +79,7 @@ class Details(Generic[T]):
     remove: Callable[[T], T] | None
     """A function that removes the restricted part from the status, for callers without the permission.
 
-    If it is None, those callers get `null`.
+    If there is no such function, these callers get `null` instead of the status.
     """
 
 
@@ -295,9 +295,10 @@ START_SCRUB: Final = Status(
     overflow=Overflow.REFUSE,
 )
 REMOTE_CALLS: Final[tuple[Status[Any], ...]] = (DEAD_LETTER_RULES, TIERED_PARTITIONS, VERIFY_TIERED, START_SCRUB)
-"""The DescribeConfigs keys that act as remote calls, each with its own code in the handler.
+"""The DescribeConfigs keys that act as remote calls instead of just returning a status.
 
-They remain for compatibility with earlier releases; a new remote call belongs in the private API (`backup_api.py`).
+The handler has separate code for each. They remain for compatibility with earlier releases; a new remote call belongs
+in the private API (`backup_api.py`).
 """
 
 

@@ -27,17 +27,24 @@ class RecopyLog(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     leader_id: int
     leader_epoch: int
     starts: bool = False
-    """Whether to start the copy, unless a copy for this leader epoch is already running or done."""
+    """Whether to start copying the log.
+
+    Nothing is started if a copy for this leader epoch is already running or done.
+    """
     is_chosen: bool = False
-    """Whether the operator has chosen to keep the current leader's records. The flag may be sent to any broker. If the
-    leader gets it together with `starts`, it compares its segments in tiered storage with its log."""
+    """Whether the operator has chosen to keep the current leader's records.
+
+    The flag may be sent to any broker. If the leader receives it and `starts` is also set, the leader compares its log
+    with the segments in tiered storage.
+    """
     discards: bool = False
     """Whether the operator gave `--discard`. Brokers read this only through the two `lets_...` properties."""
 
     @property
     def lets_reassignment_delete_log(self) -> bool:
-        """Whether a reassignment in this leader epoch may delete the follower's log, although its records differ from
-        the leader's."""
+        """Whether a reassignment in this leader epoch may delete the follower's log, even though that log has records
+        that differ from the leader's.
+        """
         return self.discards and not self.is_chosen
 
     @property
@@ -64,7 +71,10 @@ class RecopyReply(msgspec.Struct, frozen=True, kw_only=True):
     """The space in `log_dir` that a copy may use; None if it is unknown."""
     copied_bytes: int = 0
     stray_path: str | None = None
-    """The path of a follower's old log, or of the records that a leader has saved. It is set once the copy is done."""
+    """Where the replaced data was saved: a follower's old log, or the records that a leader has set aside.
+
+    It is set once the copy is done.
+    """
     is_tiered: bool = False
     has_backup: bool = False
     stores_choices: bool = False

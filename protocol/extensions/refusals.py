@@ -47,12 +47,15 @@ class RefusalKey(msgspec.Struct, frozen=True, omit_defaults=True):
     resource: ResourceType = ResourceType.TOPIC
     """The type of the resource that `name` refers to.
 
-    For the kind EXPIRED, GROUP means that the group's committed offsets for the topic have expired, rather than the
-    records.
+    For the refusal kind EXPIRED, the value GROUP has a special meaning: the group's committed offsets for the topic
+    have expired, and not the topic's records.
     """
     operation: Operation = Operation.ANY
     is_optional: bool = False
-    """Whether many applications work without the denied operation. Such a denial is never reported as a problem."""
+    """Whether the denied operation is one that many applications try, but can work without.
+
+    Such a denial is never reported as a problem.
+    """
     error: ErrorCode = ErrorCode.NONE
     """The error code with which an invalid request was rejected."""
     is_uncertain: bool = False
@@ -81,11 +84,11 @@ class Refusal(msgspec.Struct, frozen=True, omit_defaults=True):
     deny_acls: tuple[DenyAcl, ...] = ()
     """The DENY ACLs that would override a new ALLOW ACL for the resource."""
     is_client_working: bool = False
-    """Whether the denial is harmless, because the client only looks up the resource, and otherwise produces or consumes
+    """Whether the denial is harmless: the client was only looking up the resource, and it produces or consumes
     successfully.
     """
     scram_iterations: dict[str, int] | None = None
-    """For a failed login: the user's SCRAM iteration count in each mechanism.
+    """For a failed login: the user's SCRAM iteration count for each mechanism.
 
     It is empty for a PLAIN user, and None if the broker runs release 0.5.
     """

@@ -2,11 +2,11 @@
 
 A broker reports only a difference that it has proven itself: at one offset, it has read an intact, committed record
 from its own replica, and a different record from an in-sync replica. The other broker may or may not report the
-difference too, perhaps at another offset. So a reader merges the rows of all brokers by topic id and partition.
+difference too, perhaps at another offset. So a client must merge the reports of all brokers by topic id and partition.
 
-A row survives restarts. The difference at its offset is over when the records there are equal, no replica has the
-offset any more, or the differing replica is gone. The broker then compares the rest of the log, and either moves the
-row to the next difference or removes it. An unreachable broker never causes a row to be removed. While a row exists,
+A reported difference survives restarts. It is resolved when the records at its offset are equal, no replica has the
+offset any more, or the differing replica is gone. The broker then compares the rest of the log, and either reports the
+next difference or removes the entry. An unreachable broker never causes an entry to be removed. While an entry exists,
 the broker also reports the safeguard `replicas-differ`.
 """
 
@@ -30,14 +30,16 @@ class ReplicaDifference(msgspec.Struct, frozen=True, kw_only=True):
     offset: int
     """The first offset with different records that the broker has found. Later ones may differ too."""
     sides: tuple[tuple[int, ...], ...]
-    """The ids of the replicas' brokers, grouped by which record they have at `offset`, and sorted.
+    """The brokers, grouped by which record their replica has at `offset`.
 
-    There are at least two groups, and one of them includes the reporting broker. A replica that could not be compared
-    is left out.
+    For example, ((1, 2), (3,)) means that brokers 1 and 2 agree, and broker 3 differs.
+
+    The groups are sorted. There are at least two, and one of them includes the reporting broker. A replica that could
+    not be compared is left out.
     """
     found_ms: int = 0
     compared_offset: int | None = None
-    """How far the rest of the log has been compared, after the difference at `offset` has disappeared.
+    """Set only after the difference at `offset` was resolved: how far the rest of the log has been compared since.
 
-    If this is set, `offset` and `sides` describe that former difference.
+    `offset` and `sides` then still describe the resolved difference.
     """

@@ -1,9 +1,11 @@
 """The data safeguards of a broker, which Kafka's protocol has no fields for.
 
-A node destroys or skips data only on positive evidence. If the evidence is missing, damaged or contradictory, it keeps
-the data and suspends only the activity that needs the evidence. This state is called an active *safeguard*. A broker
-reports its active safeguards as a read-only entry of DescribeConfigs for itself, which any Kafka client can read.
-Apache Kafka ignores the key.
+A node destroys or skips data only if it has proof that this is correct. If the information that it needs is missing,
+damaged or contradictory, the node keeps the data, and suspends only the activity that depends on that information. This
+state is called an active *safeguard*.
+
+A broker reports its active safeguards as a read-only entry in its own DescribeConfigs result, which any Kafka client
+can read. Apache Kafka ignores the key.
 """
 
 from __future__ import annotations
@@ -51,9 +53,9 @@ class Reason(StrEnum):
 
 
 class Blockage(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Details of a hole (a range of lost offsets) that blocks a partition's readers or writers.
+    """Details of a hole in a log (a range of lost offsets) that blocks a partition's readers or writers.
 
-    They determine which remedies apply.
+    `doctor` chooses its remedy by these details.
     """
 
     is_only_replica: bool = False

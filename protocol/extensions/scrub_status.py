@@ -41,8 +41,8 @@ class ScrubStatus(msgspec.Struct, frozen=True, kw_only=True):
     holes: int = 0
     """The number of holes (ranges of lost offsets) in the logs, plus `differences`.
 
-    The command of release 0.5 reads only this field, and would otherwise report a broker with differing replicas as
-    healthy.
+    `differences` is included because the scrub command of release 0.5 reads only this field. It would otherwise report
+    a broker with differing replicas as healthy.
     """
     unchecked: int = 0
     """The number of replicas that the scrub pass could not read."""
@@ -58,8 +58,9 @@ class ScrubStatus(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def log_holes(self) -> int:
-        """The number of holes in the logs, excluding differences between replicas.
+        """The number of holes (ranges of lost offsets) in the logs, excluding differences between replicas.
 
-        Show this count to users: the remedies for holes discard records, and do not apply to differences.
+        Show users this count, and not `holes`. The remedies for holes discard records, and must not be applied to
+        differences.
         """
         return self.holes - self.differences

@@ -1,7 +1,8 @@
 """JSON and MessagePack for statuses and reports, whose texts may contain a path that is not UTF-8.
 
-Python keeps each undecodable byte of a path as a surrogate, which neither format can carry. Such a byte is escaped as
-in the log, and as in the strings of a response (`protocol/encoder.py`), so a path looks the same everywhere.
+Python represents each undecodable byte of a path as a surrogate character, which neither format can carry. This module
+escapes such bytes. It uses the same escapes as log messages and Kafka responses (`protocol/encoder.py`), so a path
+looks the same everywhere.
 """
 
 from __future__ import annotations

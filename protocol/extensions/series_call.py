@@ -11,7 +11,10 @@ import msgspec
 
 MINUTES: Final = 1
 QUARTERS: Final = 15
-"""The coarse resolution of the time series, in samples per point. `MINUTES` is the fine one."""
+"""The coarse resolution of the time series, in samples per point: a quarter of an hour.
+
+`MINUTES` is the fine resolution.
+"""
 POINTS_KEPT: Final = {MINUTES: 24 * 60, QUARTERS: 7 * 24 * 4}
 TOPICS_MAX: Final = 400
 GROUPS_MAX: Final = 250
@@ -51,7 +54,7 @@ class TopicValues(NamedTuple):
     bytes_written: float
     bytes_read: float
     size_bytes: float
-    """The size of the partitions that the broker leads.
+    """The total size of the topic's partitions that the broker leads.
 
     NaN if leaders have just moved, or a partition has no leader.
     """
@@ -60,7 +63,7 @@ class TopicValues(NamedTuple):
 class GroupValues(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The consumer groups' highest lags and waits during one point of a time series.
 
-    Each group's lag is listed separately, because two coordinators may report the same group.
+    Lags are listed for each group instead of being summed, because two coordinators may report the same group.
     """
 
     indexes: bytes
@@ -82,7 +85,7 @@ class SeriesPoint(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     duration_s: float
     """The length of time that the point's sums cover. Divide a sum by it to get a rate."""
     is_complete: bool
-    """Whether the broker was counting during the point's whole interval."""
+    """Whether the broker was recording during the whole interval of this point."""
     has_sizes: bool
     """Whether the broker measured the topic sizes at the end of the point's interval. If not, its sizes must not be
     added to other brokers' sizes, because a partition whose leader has moved could be counted twice."""
@@ -104,27 +107,31 @@ class SeriesPoint(msgspec.Struct, kw_only=True, array_like=True, gc=False):
 class SeriesReply(msgspec.Struct, kw_only=True):
     step_ms: int
     newest: int
-    """The number of the time series point whose interval contains the latest sample. It is set even if the broker has
-    no data for that point."""
+    """The `SeriesPoint.number` of the point that contains the latest sample.
+
+    It is set even if the broker has no data for that point.
+    """
     next_sample_in_ms: int
     recorded_samples: int
     """How far back the broker's time series go, at any resolution, as a number of sampling intervals."""
     intact_since_ms: int = 0
-    """The time since which the broker has lost none of its time series. A gap after this time means that the broker was
-    down; a gap before it may be lost data."""
+    """The time since which the broker's time series are complete.
+
+    A gap after this time means that the broker was down. A gap before it may instead be data that was lost.
+    """
     is_loading: bool = False
     """Whether the broker is still loading the points from before its start, so that they are missing from the reply."""
     has_reached_limit: bool = False
-    """Whether some requested topics or groups may have no time series of their own, because the broker has reached its
-    limit.
+    """Whether the broker has reached its limit of time series, so that some requested topics or groups may have none of
+    their own.
     """
     is_denied: bool = False
-    """Whether the request was denied. The caller lacks Describe on the cluster, which `with_node` requires, or on a
-    resource that the requested `name` involves."""
-    withholds_groups: bool = False
-    """Whether a group that the caller may describe is omitted, because the caller may not describe all of
-    its topics.
+    """Whether the request was denied for lack of the Describe permission.
+
+    `with_node` needs that permission on the cluster, and a request by `name` needs it on the resources involved.
     """
+    withholds_groups: bool = False
+    """Whether a group was left out only because the caller may not describe one of the topics that it reads."""
     starts_ms: list[int] = []
     groups: list[str] = []
     partly_withheld_groups: list[str] = []

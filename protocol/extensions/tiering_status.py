@@ -1,7 +1,7 @@
 """The state of a broker's tiered storage, which Kafka's protocol has no fields for.
 
-A broker reports it as read-only entries of DescribeConfigs for itself, which any Kafka client can read. Apache Kafka
-ignores the keys.
+A broker reports it as read-only entries in its own DescribeConfigs result, which any Kafka client can read. Apache
+Kafka ignores the keys.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ class TieredPartition(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     lag_bytes: int = 0
     """The size of the closed segments that are not copied yet."""
     stalled_ms: int = 0
-    """How long a segment has been due for copying, without any copy finishing."""
+    """How long a segment has been waiting to be copied to the object store, without any copy finishing in that time."""
     cause: str = ""
     """Why copying does not advance, if that is known."""
     is_refused: bool = False

@@ -1,8 +1,9 @@
 """The record header that carries the topic id of a committed offset.
 
-OffsetCommitValue has a field for the id only from version 4, which tools such as CMAK and Burrow cannot read. So an
-older value gets a header with the 16 bytes of the id. Kafka's coordinator reads only keys and values, and its log
-cleaner keeps headers. In memory, the id is always in the value. `protocol/native/topic_id.c` is the C version.
+OffsetCommitValue has a field for the id only from version 4, which tools such as CMAK and Burrow cannot read. So when
+the value is written in an older version, the record gets a header with the 16 bytes of the id. Kafka's coordinator
+reads only keys and values, and its log cleaner keeps headers. In memory, the id is always in the value.
+`protocol/native/topic_id.c` is the C version.
 """
 
 from __future__ import annotations
@@ -38,7 +39,9 @@ def topic_id_in(headers: Iterable[Header]) -> bytes | None:
 
 
 def with_topic_id(record: CoordinatorRecord, topic_id: bytes | None) -> CoordinatorRecord:
-    """Returns the offset commit record with `topic_id`, from its header, copied into its value.
+    """Returns an offset commit record with `topic_id` stored in its value.
+
+    The caller takes `topic_id` from the record's header.
 
     A value that already has a topic id is unchanged.
     """

@@ -1,8 +1,9 @@
-"""Private calls between transaction coordinators and partition leaders, and the record of what a commit covered.
+"""Private calls between transaction coordinators and partition leaders, used to recover after a loss of records.
 
-A call and its reply are tagged fields of a WriteTxnMarkers request without markers. Calls go only to brokers that have
-registered `LOG_RECOVERY_FEATURE`. Each call names the leader epochs that its sender knows, and fails if the receiver's
-differ.
+This module also defines `Commit`, which stores which records a transaction's commit covered. A call and its reply are
+tagged fields of a WriteTxnMarkers request without markers. Calls go only to brokers that have registered
+`LOG_RECOVERY_FEATURE`. Each call names the leader epochs that its sender knows, and fails if the receiver has different
+ones.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from protocol.ids import Uuid
 class OpenTransaction(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Identifies an open transaction in a partition by its first record.
 
-    The leader epoch keeps it unique even if the log reuses the offset after losing records.
+    The leader epoch is part of the identity, because a log that has lost records may reuse the offset.
     """
 
     topic_id: Uuid
@@ -39,12 +40,14 @@ class OpenTransaction(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Commit(msgspec.Struct, frozen=True, array_like=True):
-    """The records that the last commit of a transactional id covers."""
+    """Identifies the open transactions, in all partitions, that the last commit of a transactional id applies to."""
 
     producer_id: int
     own_epoch: int | None
-    """The transaction's producer epoch, if it identifies the transaction. That is the case from transaction version 2
-    on, where each transaction gets a new epoch. None for older clients, which reuse their epoch."""
+    """The transaction's producer epoch, if no other transaction has the same epoch.
+
+    That is so from transaction version 2 on. None for older clients, which reuse their epoch.
+    """
     starts: tuple[OpenTransaction, ...] = ()
 
     def covers(self, found: OpenTransaction) -> bool:
@@ -54,7 +57,7 @@ class Commit(msgspec.Struct, frozen=True, array_like=True):
 
 
 class CheckPartitions(msgspec.Struct, frozen=True, array_like=True):
-    """Asks a leader for a producer's open transactions, and optionally to sync the logs."""
+    """A call that asks a partition leader for a producer's open transactions, and can also make it sync the logs."""
 
     producer_id: int
     partitions: list[tuple[str, int, int]]
@@ -68,8 +71,11 @@ class FindOutcomes(msgspec.Struct, frozen=True, array_like=True):
     shards: list[tuple[int, int]]
     """Partitions of `__transaction_state`, with their leader epochs."""
     transactions: list[tuple[OpenTransaction, int | None]]
-    """The open transactions to decide. If a transaction was open when its partition last lost records, it is paired
-    with the leader epoch of that loss, and otherwise with None."""
+    """The open transactions to decide, each paired with a leader epoch or None.
+
+    The epoch is set if the transaction was already open when its partition last lost records. It is the leader epoch of
+    that loss.
+    """
 
 
 class Outcome(IntEnum):
@@ -79,8 +85,10 @@ class Outcome(IntEnum):
     """
 
     ABORT_AND_FENCE = 0
-    """Abort the transaction, and bump the producer epoch to fence the producer. This applies if the coordinator knows
-    of no producer that may still use the producer id."""
+    """Abort the transaction, and bump the producer epoch to fence the producer.
+
+    This is the default decision, unless the coordinator knows a producer that may still use the producer id.
+    """
     RETRY = 1
     CONTINUE = 2
     ABORT = 3

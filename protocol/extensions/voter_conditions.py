@@ -1,9 +1,11 @@
-"""Health problems of a voter (full disk, expiring certificate), which Raft relays because clients cannot reach a
-dedicated controller.
+"""Health problems of a voter, such as a full disk or an expiring certificate.
 
-Each problem is an empty tagged field in the voter's Fetch of the metadata log, and in the voter's entry in the
-DescribeQuorum response. Raft does not interpret them. A voter with an expired certificate looks healthy while its
-connections stay open, but cannot take part in the next election.
+Raft messages carry them, because clients cannot reach a dedicated controller. Each problem is an empty tagged field in
+the voter's Fetch of the metadata log, and in the voter's entry in the DescribeQuorum response. Raft does not interpret
+them.
+
+An expired certificate must be reported because it is otherwise invisible. The voter looks healthy while its connections
+stay open, but cannot take part in the next election.
 """
 
 from __future__ import annotations

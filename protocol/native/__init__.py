@@ -1,8 +1,7 @@
-"""Loads the optional C extension as `native`, which is None if no build matches this Python and these sources. The C
-sources begin at `module.c`.
+"""Loads the optional C extension as `native`, which is None if no build matches this Python and these sources.
 
-In a checkout the build may be stale or for another Python. The pure Python versions of its functions are used then, as
-they are without a compiler.
+In a checkout the build may be stale or for another Python. The pure Python versions of its functions are used then, and
+also if there is no compiler. To read the C sources, start at `module.c`.
 
 Besides the message codec and the fast paths of produce and fetch, the extension has these parts:
 

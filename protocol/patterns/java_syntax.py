@@ -146,7 +146,7 @@ class JavaParser(Reader):
         return self._parse_escape(char)
 
     def _parse_escape(self, char: str) -> Chars:
-        """Returns the characters that an escape stands for, in a class or outside."""
+        """Returns the characters that a backslash escape stands for, inside or outside a character class."""
         if char.lower() in _CLASSES:
             return Chars(_CLASSES[char.lower()], is_negated=char.isupper())
         if char in ("p", "P"):

@@ -90,9 +90,9 @@ class Pattern:
         self._begin = frozenset({start, self._at_start})
         self._known: _Steps = {}
         self._known_before: _Steps = {}
-        """The previous generation of the transition cache.
+        """The older half of the transition cache.
 
-        An entry that is used again moves to the current generation.
+        When `_known` is full, it replaces this one. An entry that is used again moves back to `_known`.
         """
         self._is_final: dict[frozenset[int], bool] = {}
 
@@ -139,7 +139,10 @@ class Pattern:
         return is_final
 
     def _closure(self, states: frozenset[int], char: str) -> set[int]:
-        """Returns the epsilon closure of the states before `char`, which is empty at the end of the text."""
+        """Returns the NFA states that can be reached from `states` without consuming a character.
+
+        `char` is the next character, which decides whether anchors match. It is empty at the end of the text.
+        """
         is_word_edge = (self._after_word in states) != _is_word(char)
         passable = {None, Anchor.WORD_EDGE if is_word_edge else Anchor.NO_WORD_EDGE}
         if self._at_start in states:

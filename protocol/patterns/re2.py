@@ -1,8 +1,8 @@
 """Compiles the regular expressions by which members of consumer groups subscribe to topics.
 
-The syntax and the error messages are those of re2j, the RE2 port that Kafka uses. Names of topics are ASCII and have no
-line ends. So classes of Unicode properties have only their ASCII characters here, and the flags `m` and `s` change
-nothing.
+The syntax and the error messages are those of re2j, the RE2 port that Kafka uses. Topic names are ASCII and have no
+line breaks. So a Unicode property class contains only its ASCII characters here, and the flags `m` and `s` have no
+effect.
 """
 
 from __future__ import annotations

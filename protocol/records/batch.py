@@ -139,8 +139,9 @@ class RecordBatch:
 
     @property
     def delete_horizon_ms(self) -> int | None:
-        """When the tombstones and markers of this batch may be deleted. The cleaner writes it in the place of
-        base_timestamp."""
+        """The time from which the tombstones and transaction markers of this batch may be deleted, or None if it is not
+        set. The log cleaner stores it in the base_timestamp field.
+        """
         return self.base_timestamp if self.has_delete_horizon else None
 
     @property
@@ -215,8 +216,8 @@ def int64(value: int) -> int:
 def iter_batches(buffer: Buffer, *, partial_tail: bool = False) -> Iterator[RecordBatch]:
     """Yields the record batches in a buffer.
 
-    An invalid size or magic, or bytes after the last whole batch, are a DecodeError; with `partial_tail` an incomplete
-    last batch ends the iteration instead, as it does in fetched data and in Kafka's MemoryRecords.
+    Raises DecodeError for an invalid size or magic, or if bytes remain after the last whole batch. With `partial_tail`,
+    an incomplete last batch just ends the iteration, as in Kafka's MemoryRecords. Use that for fetched data.
     """
     view = buffer if isinstance(buffer, memoryview) else memoryview(buffer)
     position, end = 0, len(view)
@@ -231,8 +232,10 @@ def iter_batches(buffer: Buffer, *, partial_tail: bool = False) -> Iterator[Reco
 
 
 def read_batch(view: memoryview, position: int, end: int) -> RecordBatch | None:
-    """Returns the batch at `position`, or None if it is not whole before `end`. Raises DecodeError if its size or magic
-    is invalid."""
+    """Returns the batch at `position`, or None if it extends past `end`.
+
+    Raises DecodeError if its size or magic is invalid.
+    """
     if end - position < CRC_POSITION:
         _check_partial(view, position, end)
         return None

@@ -158,9 +158,10 @@ class RecordsBuilder:
 
 
 def seal(base_offset: int, partition_leader_epoch: int, covered: Buffer, payload: Buffer) -> bytes:
-    """Returns the first 21 bytes of a batch, including its length and CRC.
+    """Returns the first 21 bytes of a batch, which include its length and CRC.
 
-    `covered` is the other 40 bytes of the header, and `payload` is the records.
+    Both are computed from the rest of the batch: `covered` is the other 40 bytes of the header, and `payload` is the
+    encoded records.
     """
     length = HEADER_BYTES - LOG_OVERHEAD_BYTES + len(payload)
     crc = crc32c(payload, crc32c(covered), 0)
@@ -186,8 +187,9 @@ def build_batch(
 ) -> bytes:
     """Encodes records as one batch, keeping each record's offset.
 
-    `base_offset` and `last_offset` widen the batch's range beyond its records, and `max_timestamp` overrides the
-    records' maximum, as compaction needs. If there are no records, all three are required.
+    The log cleaner needs three overrides. `base_offset` and `last_offset` widen the batch's offset range beyond its
+    records, and `max_timestamp` replaces the records' highest timestamp. If there are no records, all three are
+    required.
     """
     items = list(records)
     builder = RecordsBuilder(
@@ -234,8 +236,11 @@ def _marker_record(marker: EndTransactionMarker) -> bytes:
 
 
 def build_empty_batch(first_offset: int, last_offset: int) -> bytes:
-    """Returns an empty batch, like those that compaction leaves. It moves consumers past its offsets. If those offsets
-    were simply missing at the end of the log, a consumer would wait before them until the next record arrives."""
+    """Returns a batch without records that covers the given offsets, like the empty batches that compaction leaves.
+
+    A consumer that fetches it advances past those offsets. If the offsets were simply missing at the end of the log,
+    the consumer would stay before them until the next record arrives.
+    """
     covered = COVERED.pack(0, last_offset - first_offset, NO_TIMESTAMP, NO_TIMESTAMP, NO_PRODUCER_ID, -1, -1, 0)
     return seal(first_offset, NO_PARTITION_LEADER_EPOCH, covered, b"") + covered
 

@@ -42,7 +42,7 @@ DEFAULT_LEVELS: Final = {CompressionType.GZIP: -1, CompressionType.LZ4: 9, Compr
 DEFAULT_MAX_DECOMPRESSED_BYTES: Final = 64 * 1024 * 1024
 """The default limit on a batch's decompressed size.
 
-It allows a batch of max.message.bytes at a ratio of 60, while a decompression bomb costs only tens of milliseconds.
+A batch of max.message.bytes may expand 60 times within it, and a decompression bomb costs only tens of milliseconds.
 """
 
 _U32_LE = Struct("<I")
@@ -198,7 +198,8 @@ def _xerial_chunks(view: memoryview) -> list[memoryview]:
 def _snappy_size(chunk: memoryview) -> int:
     """Returns the decompressed size that a raw snappy block declares.
 
-    Raises DecodeError if that size is impossible, given that a 3-byte copy produces at most 64 bytes.
+    Raises DecodeError if the block is too short to expand to that size. In snappy, 3 bytes of input produce at most 64
+    bytes of output.
     """
     size = shift = 0
     for byte in chunk[:5]:
@@ -290,8 +291,10 @@ def _decompress_lz4_with_cramjam(frame: memoryview, size_max: int, max_bytes: in
 
 
 def with_lz4_header_checksum(data: Buffer) -> bytes:
-    """Returns an lz4 frame with a correct header checksum. Kafka ignores that checksum in message format 0, because its
-    clients computed it wrongly (KAFKA-3160)."""
+    """Returns a copy of an lz4 frame with its header checksum corrected.
+
+    Clients of message format 0 computed that checksum wrongly, and Kafka ignores it there (KAFKA-3160).
+    """
     import xxhash
 
     view = memoryview(data)
@@ -392,7 +395,11 @@ def _decompress_zstd_frame(frame: memoryview, size_max: int, limited: bool, max_
 
 
 def _zstd_frame(view: memoryview, start: int, blocks_left: int, room: int) -> tuple[int, int, int]:
-    """Walks one frame's block headers. Returns (end, maximum size or -1 if skippable, blocks left)."""
+    """Measures the zstd frame at `start` by reading its block headers, without decompressing it.
+
+    `blocks_left` limits how many more blocks are accepted. Returns the frame's end position, its maximum decompressed
+    size (-1 for a skippable frame), and the new value of `blocks_left`.
+    """
     end = len(view)
     if end - start < 8:
         raise DecodeError("zstd data ends too early")

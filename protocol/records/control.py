@@ -74,10 +74,10 @@ def encode_end_transaction_marker(marker: EndTransactionMarker) -> tuple[bytes, 
 
 @lru_cache(maxsize=256)
 def decode_usual_marker(records: bytes) -> EndTransactionMarker | None:
-    """Decodes a batch's records if they are a single transaction marker in the layout that coordinators write;
-    otherwise returns None.
+    """A fast decoder for the records of a batch that holds one transaction marker, as coordinators write it.
 
-    Results are cached, because a follower decodes a marker for every transaction, and few of them differ.
+    Returns None if the bytes have any other layout. Results are cached, because a follower decodes a marker for every
+    transaction, and most markers are identical.
     """
     if len(records) != _USUAL_MARKER.size:
         return None

@@ -32,9 +32,8 @@ class Fetched(NamedTuple):
     is_at_end: bool = False
     """Whether the log had nothing from `start` on."""
     is_truncated: bool = False
-    """Whether the log was truncated: a new leader lacks already fetched records from `start` on.
-
-    Reading continues at `start`.
+    """Whether the log was truncated: a new leader does not have the records from `start` on, which the reader had
+    already fetched. Reading continues at `start`.
     """
 
 

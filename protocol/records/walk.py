@@ -100,7 +100,8 @@ def walk_pure(
 ) -> tuple[int, int, int, list[tuple[int, int, int]] | None]:
     """Validates a batch's records in pure Python, exactly like `_native.walk`.
 
-    Returns (fault code, index of the faulty record, largest timestamp, broken rules or None).
+    Returns (error code for a malformed record, index of that record, largest timestamp, records that break a topic rule
+    or None).
     """
     largest = NO_TIMESTAMP
     found: list[tuple[int, int, int]] = []
@@ -139,8 +140,8 @@ def _walk_plain_record(data: bytes, position: int, index: int) -> tuple[int, boo
     """Validates a simple record on a fast path, and returns (timestamp delta, has a key, next position). Returns None
     if the record needs the general path.
 
-    Individual reads are not bounds-checked: if the last field ends exactly at the record's declared length, all reads
-    were within the record.
+    The individual reads have no bounds checks. One check at the end is enough: if the last field ends exactly at the
+    record's declared length, all reads were within the record.
     """
     try:
         length = data[position]
@@ -276,7 +277,7 @@ def decode_records(payload: Buffer, count: int) -> list[RawRecord]:
 
 NATIVE: Final = _native is not None
 walk: Final = walk_pure if _native is None else _native.walk
-"""The record validator: the C version if it is available, otherwise `walk_pure`.
+"""The function that validates a batch's records: the C version if it is available, otherwise `walk_pure`.
 
-`walk_records` converts its result to an exception or objects.
+`walk_records` wraps it, and turns its raw result into an exception or into objects.
 """

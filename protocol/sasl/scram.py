@@ -26,7 +26,8 @@ MAX_ITERATIONS: Final = 16384
 MAX_ITERATIONS_OF_OTHERS: Final = 1_000_000
 """The highest SCRAM iteration count that a client accepts from a server.
 
-ZooKeeper had no limit, so some users exceed Kafka's; but a malicious server must not keep a client busy indefinitely.
+It is above Kafka's own limit, because users that were created with ZooKeeper had no limit. Some limit is needed, so
+that a malicious server cannot keep a client busy indefinitely.
 """
 TOKEN_AUTH: Final = "tokenauth"
 
