@@ -59,7 +59,9 @@ class ReplicaHost(Protocol[R]):
 
 
 class IdleReader(Protocol):
-    """A fetch session that skips the replica until it is told of a change."""
+    """A fetch session's entry for a replica that has nothing new to read. Fetches skip that replica until `wake` is
+    called.
+    """
 
     def wake(self, has_records: bool = False) -> None:
         """Includes the replica in the session's next fetch, and in a fetch that is currently waiting."""
@@ -69,8 +71,8 @@ class IdleReader(Protocol):
     def on_high_watermark(self) -> None: ...
 
     def note_fetches(self) -> None:
-        """Updates the replica's fetch counters and follower state for the fetches that have skipped it since the last
-        call.
+        """Catches up on the bookkeeping for the fetches that have skipped the replica since the last call: updates its
+        fetch counters, and the follower's fetch times.
         """
 
 

@@ -1,6 +1,7 @@
-"""Reports the ends of this broker's logs to the controller while their partitions have no leader.
+"""Reports this broker's log end offsets to the controller, for partitions that have no leader.
 
-This publisher comes after that of the replicas. `broker/controller/longest_log.py` uses the reports.
+This is a metadata publisher, which must run after `ReplicaPublisher`. `broker/controller/longest_log.py` uses the
+reports.
 """
 
 from __future__ import annotations
@@ -68,8 +69,10 @@ class LogReporter:
         return LogReports(self._time_ms(), logs) if logs else None
 
     def _time_ms(self) -> int:
-        """Returns the wall time for a report, but no earlier than the coordinators' last records or the last known
-        loss. A machine without a battery for its clock may boot in the past.
+        """Returns the wall-clock time for a report to the controller.
+
+        The time is raised to that of the coordinators' last records or the last known data loss, if those are later. A
+        machine without a clock battery may boot with a time in the past.
         """
         logs = (each.log for each in self._replicas if each.topic_partition.topic in COORDINATOR_TOPICS)
         written_ms = max((segment.max_timestamp or 0 for log in logs for segment in log.segments[-2:]), default=0)

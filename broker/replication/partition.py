@@ -31,17 +31,15 @@ NO_EPOCH: Final = -1
 NO_LEADER: Final = -1
 NEVER_S: Final = float("-inf")
 DISK_FULL_MAX_BYTES: Final = 0
-"""The `partition_max_bytes` with which a follower signals that it had no disk space for the partition's records. Any
-leader still returns one batch and the offsets; a Barnabas leader also stops waiting for the follower.
+"""The special `partition_max_bytes` that a follower sends when its disk is too full for the partition's records. Every
+leader still returns one batch and the offsets. A Barnabas leader also stops waiting for that follower.
 """
 JOIN_WAIT_S: Final = 0.25
 """How long the high watermark waits for a follower outside the ISR, counted from when the follower was last caught up.
 """
 JOIN_WAIT_ROUNDS: Final = 3
-"""The number of fetch rounds for which the high watermark waits for a follower outside the ISR, if that is longer than
-`JOIN_WAIT_S`.
-
-The three rounds are the follower's last one, its next one, and one as a margin.
+"""For how many of its fetch intervals the high watermark waits for a follower outside the ISR, if that is longer than
+`JOIN_WAIT_S`. One is for the follower's last fetch, one for its next, and one is a margin.
 """
 
 
@@ -131,8 +129,10 @@ class FollowerState:
         self.last_caught_up_s = max(self.last_caught_up_s, now_s)
 
     def caught_up_s(self, fetch_offset: int) -> float:
-        """Returns when the follower was last caught up, taking into account a fetch at `fetch_offset` that may not be
-        recorded yet. That offset must be below the leader's log end offset.
+        """Returns the last time at which the follower was caught up with the leader.
+
+        A fetch at `fetch_offset` is taken into account even if it has not been recorded yet. That offset must be below
+        the leader's log end offset.
         """
         has_reached = fetch_offset >= self.last_fetch_leader_end_offset
         return max(self.last_caught_up_s, self.last_fetch_s) if has_reached else self.last_caught_up_s
@@ -200,7 +200,9 @@ class Partition:
         self.has_enough_in_sync = False
         """Whether an append with acks=all may begin."""
         self.acknowledgement = ErrorCode.NONE
-        """The result of an append with acks=all once the high watermark has passed it."""
+        """The error code that an append with acks=all gets when the high watermark passes it: NONE, or
+        NOT_ENOUGH_REPLICAS_AFTER_APPEND if the ISR is too small.
+        """
 
     def _on_change(self) -> None:
         needed = self.effective_min_insync_replicas
@@ -338,8 +340,10 @@ class Partition:
         return high_watermark
 
     def join_deadline_s(self, own_end_offset: int, now_s: float, join_wait_max_s: float) -> float | None:
-        """Returns when the next wait for a follower outside the ISR ends, or None if there is no such wait. At that
-        time the high watermark may advance without another fetch.
+        """Returns the earliest time at which the high watermark stops waiting for a follower that is about to join the
+        ISR. Returns None if it waits for no such follower.
+
+        At that time, the high watermark may advance without another fetch.
         """
         maximal_isr = self.maximal_isr
         deadlines = [
@@ -430,8 +434,10 @@ class Partition:
         self._on_change()
 
     def isr_proposal_failed(self) -> None:
-        """Forgets the proposal, which the controller refused for good. A proposal without a response stands, since it
-        may have been committed."""
+        """Drops the pending ISR proposal, because the controller has definitely rejected it.
+
+        Do not call this after a timeout, because a proposal without a response may have been committed.
+        """
         self.proposed_isr = None
         self._on_change()
 

@@ -1,20 +1,20 @@
 """Applies metadata changes to this broker's replicas: creates, deletes and configures logs, and makes them leaders or
 followers.
 
-This is a publisher. Deletions come first, so that a recreated topic can reuse its name. Existing replicas then take
-their new roles, and missing logs are created in batches on executors, while later publishers wait. A log whose topic id
-differs from the metadata is renamed as stray. On the first image, the logs of partitions that are not assigned to this
-broker become stray too, unless the replayed metadata log has the record that removed them. A replica that is reassigned
-away while its records differ from another replica's also becomes stray, because it may hold the last copy of those
-records.
+This is a metadata publisher. Deletions come first, so that a recreated topic can reuse its name. Existing replicas then
+take their new roles, and missing logs are created in batches on executors, while later publishers wait. A log whose
+topic id differs from the metadata is renamed as stray. On the first image, the logs of partitions that are not assigned
+to this broker become stray too, unless the replayed metadata log has the record that removed them. A replica that is
+reassigned away while its records differ from another replica's also becomes stray, because it may hold the last copy of
+those records.
 
 On a full disk, creating a log is retried every second (`retry_creation`), and clients get KAFKA_STORAGE_ERROR
 meanwhile. Kafka treats a full disk as a failed directory. The same retry applies while a user's folder has the log's
 name.
 
-A log is never recreated empty if the only copy may still exist: not while a directory that may hold it is offline, and
-not if the only in-sync replica was in a removed directory. In the latter case Kafka creates an empty log elsewhere, and
-serves it from the second start on.
+A missing log is not recreated empty if its only copy may still exist. That is the case while a directory that may hold
+the log is offline, and if the only in-sync replica was in a directory that was removed from `log.dirs`. In the latter
+case Kafka creates an empty log elsewhere, and serves it from the second start on.
 
 Counterpart: ReplicaManager.applyDelta, BrokerMetadataPublisher, TopicConfigHandler, LogManager's stray detection.
 """
@@ -59,9 +59,11 @@ from storage.log_setup import is_damaged_topic_id
 logger = logging.getLogger(__name__)
 
 CHANGED_AT_ONCE: Final = 64
-"""The number of replicas that get new roles or settings between clock reads."""
+"""How many replicas get new roles or settings between two checks whether it is time to yield to the event loop."""
 SCANNED_AT_ONCE: Final = 500
-"""The number of changed partitions scanned for local replicas between clock reads."""
+"""How many changed partitions are scanned for local replicas between two checks whether it is time to yield to the
+event loop.
+"""
 CREATED_AT_ONCE: Final = 50
 """How many logs one executor call creates."""
 CREATE_THREADS: Final = 1
@@ -87,9 +89,10 @@ class _LocalPartition(NamedTuple):
 
 
 def _is_needed(registration: PartitionRegistration, broker_id: int) -> bool:
-    """Whether the broker's replica may be the only one with all committed records.
+    """Whether this broker's replica may be the only one with all committed records.
 
-    If the ISR is empty, this holds for each eligible leader replica, or else for each last known one.
+    That is so if it is the only ISR member. If the ISR is empty, it is so for every eligible leader replica (KIP-966)
+    or, if there is none, for every last known one.
     """
     if registration.isr:
         return registration.isr == (broker_id,)
@@ -141,13 +144,16 @@ class ReplicaPublisher:
         self._has_new_defaults |= any(topic_settings(layers, dict(key)) != value for key, value in known.items())
 
     def foresee(self, image: MetadataImage) -> None:
-        """Sets the metadata used to open logs at startup. It equals the first published image, or is slightly older."""
+        """Provides the metadata from which topic settings are taken while the logs are opened at startup.
+
+        `image` is the first image that will be published, or a slightly older one.
+        """
         self._set_image(image)
 
     def log_config(self, topic: str) -> LogConfig:
-        """Returns the configuration with which to open a log at the start, as far as the metadata is known by then.
+        """Returns the configuration with which to open a log at startup, based on the metadata known so far.
 
-        Until its replica is hosted, every log is treated as tiered, because treating a tiered log as local would cause
+        Every log is treated as tiered until its replica is set up, because treating a tiered log as local would cause
         changes that cannot be undone.
         """
         return msgspec.structs.replace(self._settings_of(topic).log_config, is_tiered=True, has_remote_store=False)
@@ -318,7 +324,9 @@ class ReplicaPublisher:
                 fetchers.follow(replica)
 
     def _host_existing(self, wanted: _LocalPartition) -> bool:
-        """Gives the partition its role if its log is here. Returns False if the log has to be created."""
+        """Makes this broker the partition's leader or follower, if its log already exists. Returns False if the log has
+        to be created first.
+        """
         name = wanted.topic_partition
         replica = self._manager.find(*name)
         if replica is not None and replica.topic_id == wanted.topic_id:
@@ -350,8 +358,8 @@ class ReplicaPublisher:
         return True
 
     def _adopt_future(self, wanted: _LocalPartition) -> bool:
-        """Hosts the future log that an interrupted directory move has left. Returns False if the log has to be
-        created.
+        """Uses the future log that an interrupted directory move has left as the partition's log. Returns False if a
+        new log has to be created instead.
         """
         name = wanted.topic_partition
         try:
@@ -545,8 +553,9 @@ class ReplicaPublisher:
     # Deleted and stray logs.
 
     def _is_side_of_difference(self, name: TopicPartition, topic_id: Uuid) -> bool:
-        """Whether a replica that was reassigned away differs from another replica, so that its log must be kept. It may
-        have records that the operator still wants.
+        """Whether the log of a replica that was reassigned away has records that differ from another replica's.
+
+        Such a log must be kept, because the operator may still want those records.
         """
         manager, key = self._manager, (topic_id, name.partition)
         replica = manager.find_by_id(*key)

@@ -32,7 +32,9 @@ class RemoteRecords(NamedTuple):
         return ranges
 
     def pread(self, size: int, position: int) -> bytes:
-        """Reads as if the ranges were one file. This may wait for the disk."""
+        """Reads bytes from the records, treating their separate file ranges as one contiguous file. This may block on
+        the disk.
+        """
         return b"".join(each.read(0, each.size) for each in self.part(position, size))
 
 
@@ -68,7 +70,9 @@ class RemoteReader(Protocol):
 
 
 class RemoteFetches(Protocol):
-    """Remote reads for Fetch requests. A read outlives its request, and a later request takes the result."""
+    """Runs the reads from remote storage for Fetch requests. A read continues after its request has returned, and a
+    later request picks up the result.
+    """
 
     @property
     def max_wait_ms(self) -> int: ...

@@ -78,7 +78,9 @@ class RemovedTombstones:
         """
 
     def end_offset(self, replica: Replica) -> int:
-        """Returns the offset after the last removed tombstone or marker; 0 if none is known."""
+        """Returns the offset after the last tombstone or transaction marker that compaction has removed from this log;
+        0 if none is known.
+        """
         removal = self._removals.get(_key(replica))
         if removal is None:
             return 0
@@ -92,15 +94,18 @@ class RemovedTombstones:
         await self._store()
 
     def record_copy(self, replica: Replica, end_offset: int) -> None:
-        """Adopts the leader's offset of removed tombstones, for a log that is copied from scratch. If the node crashes
-        before `store_changes`, the log may be copied once more.
+        """Stores the offset up to which the leader has removed tombstones, for a follower that copies the log from
+        scratch.
+
+        If the node crashes before `store_changes`, the log may be copied once more.
         """
         self._removals[_key(replica)] = _Removal(end_offset, replica.state.leader_epoch, is_copied=True)
 
     def finish_copies(self, replicas: Mapping[_Key, Replica]) -> None:
-        """Clears the `is_copied` flag of each log that is now synced up to its offset of removed tombstones.
+        """Ends the copying state (`is_copied`) of each log that is now synced up to the offset where its leader had
+        removed tombstones.
 
-        If the log ends below that offset later, it has lost records and counts as outdated.
+        If such a log later ends below that offset, it has lost records and must be copied again.
         """
         for key, each in self._removals.items():
             if each.is_copied and key in replicas and replicas[key].log.recovery_point >= each.end_offset:
@@ -112,8 +117,11 @@ class RemovedTombstones:
         self._removals = {key: each for key, each in self._removals.items() if key[0] in topics}
 
     def admit_records(self, replica: Replica, leaders_end_offset: int) -> bool:
-        """Returns whether a follower may append although its log ends below the leader's offset of removed tombstones.
-        If not, the follower is added to `outdated`.
+        """Returns whether a follower may append, although its log ends below the offset up to which the leader has
+        removed tombstones.
+
+        It may if it began to copy the log from scratch after that removal. Otherwise it may have missed tombstones, and
+        is added to `outdated`.
         """
         if replica.log.is_empty:
             self.record_copy(replica, leaders_end_offset)

@@ -38,9 +38,10 @@ class SampledRate(WindowedSum):
         return self.total / max(self.elapsed(now_s), self._window)
 
     def until_below(self, bound: float, now_s: float) -> float:
-        """Returns the seconds until the rate may drop below `bound`, if nothing more is recorded. The result is 0 if
-        the rate is within the bound now, and otherwise at least a millisecond. It is never later than the expiry of the
-        oldest sample.
+        """Returns how many seconds to wait until the rate may have dropped to `bound`, if nothing more is recorded.
+
+        The result is 0 if the rate is already within the bound. Otherwise it is at least a millisecond, and at most the
+        time until the oldest sample expires.
         """
         if self.of(now_s) <= bound:
             return 0.0

@@ -23,7 +23,9 @@ from storage.log_config import LogConfig
 from storage.validation import CREATE_TIME, LOG_APPEND_TIME, ValidationRules
 
 DECOMPRESSED_ON_LOOP_BYTES_MAX: Final = 4 * 1024 * 1024
-"""The most bytes that a batch is decompressed to on the event loop. A larger batch is validated off the loop."""
+"""The largest decompressed size of a batch that is validated on the event loop. A larger batch is validated on a
+thread.
+"""
 
 _PAUSED_KEYS: Final = KEEPING_VALUES.keys() - {"cleanup.policy", "remote.storage.enable"}
 _CODECS: Final = {
@@ -44,7 +46,8 @@ class TopicSettings(msgspec.Struct, frozen=True, kw_only=True):
     log_config: LogConfig
     rules: ValidationRules
     rules_on_loop: ValidationRules
-    """The validation rules for use on the event loop: `rules` with a decompression limit that costs a few milliseconds.
+    """A copy of `rules` for validation on the event loop. Its limit on the decompressed size is lower, so that one
+    batch takes only a few milliseconds.
     """
     min_insync_replicas: int
     is_synced: bool
@@ -75,8 +78,9 @@ def effective_overrides(topic: str, overrides: Mapping[str, str]) -> Mapping[str
 def always_synced_topics(config: NodeConfig, image: MetadataImage) -> set[str]:
     """Returns the topics that have flush.messages=1 regardless of their settings.
 
-    These are the schema registry's topic, where a lost record would let a schema id be assigned twice, and the
-    transaction log if it has a partition with only one replica and `barnabas.transaction.sync.enable` is set.
+    One is the schema registry's topic, where a lost record would let a schema id be assigned twice. The other is the
+    transaction log, but only if `barnabas.transaction.sync.enable` is set and one of its partitions has a single
+    replica.
     """
     topics = {SCHEMAS_TOPIC}
     log = image.topics.by_name.get(TRANSACTION_STATE_TOPIC)

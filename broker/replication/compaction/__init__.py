@@ -9,9 +9,9 @@ below the last stable offset. Its output is not part of the log until the event 
 restart can finish or discard. So if the process dies, only its pass is lost. A pass is aborted if the log is truncated,
 moved, deleted or no longer compacted.
 
-Compaction keeps the data that readers rely on: the last batch of each known producer, the last offset before the
-uncompacted segments, and tombstones and transaction markers until `delete.retention.ms` after the first pass that saw
-them, and for as long as a replica is out of sync.
+Compaction keeps the data that readers rely on: the last batch of each known producer, and the last offset before the
+uncompacted segments. Tombstones and transaction markers are kept for `delete.retention.ms` after the first pass that
+saw them. They are also kept for as long as any replica is out of sync.
 
 In a simulation, `local_compactor.py` runs the same passes with simulated files and threads.
 """

@@ -53,13 +53,13 @@ class CleanableRange(NamedTuple):
 
     first_dirty_offset: int
     is_reset: bool
-    """Whether the checkpoint was ignored, because its offset is outside the log."""
+    """Whether the first dirty offset from the cleaner checkpoint was ignored, because it lies outside the log."""
     end_offset: int
-    """The end of the cleanable range: the base offset of the first segment that is not compacted."""
+    """The end of the cleanable range: the base offset of the first segment that the pass must not touch."""
     clean_bytes: int
     dirty_bytes: int
     delay_ms: int
-    """For how long max.compaction.lag.ms has been exceeded."""
+    """How many milliseconds compaction is overdue, according to max.compaction.lag.ms."""
     is_worthwhile: bool
 
     @property

@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 ABORT_CHECK_S: Final = 1.0
-"""How long a compactor may continue with a pass that is no longer needed."""
+"""The interval between checks whether a running compaction pass is still needed."""
 RETRY_S: Final = 1.0
 """The delay before retrying a step that failed on a full disk."""
 
@@ -60,7 +60,9 @@ class CleanerPass:
         self._manager = manager
         self._log = replica.log
         self._directory = replica.log.directory
-        """The log's directory when the pass began. The log may be renamed, and another log may take this name."""
+        """The path of the log's folder when the pass began. It is saved because the log may be renamed during the pass,
+        and another log may then take this path.
+        """
         self._truncations = replica.log.truncations
         self._given_up: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._is_last = False
@@ -69,8 +71,8 @@ class CleanerPass:
     def give_up(self, *, for_good: bool = False) -> None:
         """Aborts the pass. A segment swap that is in progress still completes, even if it must wait for disk space.
 
-        Pass `for_good` if the log is about to close. The swap then does not wait, and `Log.close` or the next start
-        completes it.
+        Set `for_good` if the log is about to close. The swap then stops waiting for disk space, and is completed by
+        `Log.close` or the next start.
         """
         self._is_last |= for_good
         if not self.is_given_up:

@@ -1,4 +1,4 @@
-"""Reports the compacted logs that have kept their tombstones for an absent replica for a long time."""
+"""Reports compacted logs whose tombstones have been kept for a long time because a replica is out of sync."""
 
 from __future__ import annotations
 

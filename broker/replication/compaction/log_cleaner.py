@@ -48,7 +48,9 @@ FILTERED_AT_ONCE: Final = 512
 INSPECTED_AT_ONCE: Final = 64
 """The number of logs inspected per executor call."""
 INSPECTION_TTL_MS: Final = 60_000
-"""The maximum age of a cached inspection, for a log with a compaction lag setting."""
+"""How long the result of inspecting a log is cached, if the log has min.compaction.lag.ms or max.compaction.lag.ms
+set.
+"""
 INSPECTION_TIME_RATIO: Final = 0.1
 """The maximum fraction of time spent on inspections, however small log.cleaner.backoff.ms is."""
 REST_S_MAX: Final = 5.0
@@ -117,7 +119,10 @@ def _kb(size: int) -> int:
 
 
 class _Inspection:
-    """The result of inspecting a log, and the state for which it is valid."""
+    """The result of checking whether a log needs compaction.
+
+    It also stores the log's segments and settings at that time, so that the result can be reused until they change.
+    """
 
     def __init__(self, log: Log, now_ms: int) -> None:
         """Inspects the log. This may read its files, so run it on an executor."""
@@ -173,8 +178,8 @@ class _Inspection:
             log.roll(now_ms)
 
     def is_still_there(self, log: Log) -> bool:
-        """Whether the inspected segments that a pass would read are unchanged. Later appends to the log do not
-        matter.
+        """Whether a compaction pass could still start from this inspection, because the segments to compact and the
+        log's settings are unchanged. Later appends do not matter.
         """
         end_offset = self.cleanable.end_offset
         count = bisect_left(self._segments, end_offset, key=attrgetter("base_offset"))
@@ -276,8 +281,8 @@ class LogCleaner:
 
     @property
     def dead_compactors(self) -> int:
-        """The number of logs whose last compaction pass ended with the death of its compactor process, plus one if no
-        compactor can be started.
+        """The number of logs whose last compaction pass failed because the compactor process died. One is added if no
+        compactor process can be started.
         """
         failures = [*self._failures.values(), *([] if self._compactor_failure is None else [self._compactor_failure])]
         return sum(failure.has_ended_compactor for failure in failures)
@@ -330,7 +335,9 @@ class LogCleaner:
         return self._begin(dirtiest[1], dirtiest[2])
 
     def _can_remove_tombstones(self, replica: Replica, candidate: CleanableRange, now_ms: int) -> bool:
-        """Whether a pass would now remove all tombstones that earlier passes have kept."""
+        """Whether the tombstones that earlier passes have kept can all be removed now: they have expired, and all
+        replicas are in sync.
+        """
         log = replica.log
         if not candidate.clean_bytes or candidate.end_offset < candidate.first_dirty_offset:
             return False
@@ -385,7 +392,10 @@ class LogCleaner:
             await slicer.pause()
 
     async def _prepare(self, replica: Replica, found: _Inspection) -> None:
-        """Rolls or flushes a log, so that more of it is cleanable at a later inspection."""
+        """Rolls the active segment if max.compaction.lag.ms requires it, and flushes rolled segments.
+
+        Only closed and synced segments can be compacted, so this lets a later pass compact more of the log.
+        """
         if found.is_roll_due and not replica.is_stopped:
             try:
                 await replica.change_log(lambda: found.roll_inspected_segment(replica.log, self._clock.wall_ms()))
@@ -410,8 +420,10 @@ class LogCleaner:
     # Passes.
 
     def _begin(self, replica: Replica, looked: _Inspection) -> bool:
-        """Starts a pass. Returns False if its input has changed since the inspection, by another pass or a
-        truncation."""
+        """Starts a compaction pass.
+
+        Returns False instead if another pass or a truncation has changed the log since it was inspected.
+        """
         log, found = replica.log, looked.cleanable
         if not looked.is_still_there(log) or log.replacement is not None or log.segments_owner or log.needs_repair:
             return False

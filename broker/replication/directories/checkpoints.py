@@ -21,7 +21,9 @@ class CheckpointWriter:
         self._directories = directories
         self._run_in_order = run_in_order
         self._next: dict[str, Done | None] = {}
-        """The directories with a write in progress, each with the future of the next write, if one is requested."""
+        """The log directories whose checkpoints are being written. Each maps to the future of the write that will
+        follow, or to None if no further write has been requested.
+        """
 
     def write(self, log_dir: str, logs: Iterable[Log] = ()) -> Done:
         """Writes the directory's checkpoint files.

@@ -8,7 +8,8 @@ synced first, so a move never reduces durability. None of this blocks the event 
 A node that stops or crashes during a move resumes it at the next start. If it crashes between the two renames, only the
 future log exists; it is complete, and is adopted (`adopt`).
 
-Of a tiered log only the local segments are copied; the future log starts after the remote part, as a follower does.
+For a tiered log, only the local segments are copied. The future log starts after the remote part, like a new follower's
+log.
 
 A quota limits the bytes copied per second (`throttles.py`).
 
@@ -120,8 +121,8 @@ class DirectoryMoves:
     def move(self, topic_partition: TopicPartition, path: str) -> None:
         """Assigns the partition to the directory `path`. This starts a move, or redirects or cancels the current one.
 
-        Raises ApiError if that is impossible. A partition that is not here yet will be created there, and the error is
-        REPLICA_NOT_AVAILABLE.
+        Raises ApiError if that is impossible. If this broker does not host the partition yet, the error is
+        REPLICA_NOT_AVAILABLE, but `path` is remembered for when the log is created.
         """
         self._check_target(topic_partition, path)
         manager = self._manager
@@ -184,9 +185,9 @@ class DirectoryMoves:
         """Finishes an interrupted directory move by making the future log the partition's log. Call this when the
         partition has no current log.
 
-        Returns None if there is no future log, or if the original log may still exist. That is possible if a directory
-        is offline, or if this node no longer has the `assigned` directory. Raises StorageError if the future log cannot
-        be renamed.
+        Returns None if there is no future log, or if the original log may still exist. The original may exist if a
+        directory is offline, or if this node no longer has the directory `assigned`, which the metadata names for the
+        replica. Raises StorageError if the future log cannot be renamed.
         """
         directories = self._directories
         future = directories.future_logs.get(topic_partition)
@@ -322,8 +323,10 @@ class DirectoryMoves:
         return future
 
     def _finish(self, move: _Move, future: Log) -> asyncio.Future[bool]:
-        """Copies the remainder, if it is small, and replaces the log while appends are paused. The result is False if
-        this must be retried."""
+        """Ends a move: pauses appends, copies the last records, and replaces the log with the future log.
+
+        The returned future has False if this must be retried, for example because too much is left to copy.
+        """
         finished: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
         replica, now_ms = move.replica, self._manager.clock.wall_ms()
         epoch = replica.state.leader_epoch
@@ -395,8 +398,10 @@ class DirectoryMoves:
             self._delete(name)
 
     def _set_aside(self, future: Log) -> None:
-        """Keeps the future log under a stray name, because it may be the only copy: the node may have crashed right
-        after renaming the old log."""
+        """Renames a future log as stray instead of deleting it.
+
+        It may be the only copy, because the node may have crashed right after renaming the old log.
+        """
         logger.warning("%s belongs to no partition of this broker; it is renamed as stray", future.directory)
         self._remove(self._directories.mark_stray, future.topic_partition)
 
@@ -421,7 +426,9 @@ class DirectoryMoves:
 
 
 def _copy_some(current: Log, future: Log, leader_epoch: int, now_ms: int, copies: int) -> tuple[_CopyStatus, int]:
-    """Runs a limited number of copies. Returns the status and the number of bytes copied."""
+    """Copies up to `copies` chunks from the current log to the future log. Returns the copy's status, and the number of
+    bytes copied.
+    """
     if _has_diverged(current, future):
         return _CopyStatus.PARTED, 0
     total = 0

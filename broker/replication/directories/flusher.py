@@ -33,13 +33,12 @@ if TYPE_CHECKING:
 DISK_FULL_RETRY_S: Final = 1.0
 SYNC_THREADS: Final = 16
 THREAD_SHARE_S: Final = 0.002
-"""The amount of sync work per thread, in seconds.
-
-A flush round divides its expected total sync time by this value to choose its number of threads.
+"""The target amount of sync work for one thread, in seconds. When many logs are flushed together, their expected total
+sync time divided by this value gives the number of threads.
 """
 SLOW_SYNC_S: Final = 0.001
-"""The sync duration from which flush rounds may overlap. With faster syncs, smaller rounds would cost more CPU time
-than they save.
+"""The sync duration above which a group of flushes may start before the previous group has finished. For faster syncs,
+the resulting smaller groups would cost more CPU time than they save.
 """
 CATCHING_UP_AT_ONCE: Final = SYNC_THREADS
 
@@ -86,8 +85,10 @@ class Flusher:
         self._schedule_round(queue)
 
     async def finish(self) -> None:
-        """Waits for the running flushes. Linux reports a failed sync only once, so a clean stop must know their
-        results."""
+        """Waits for the running flushes.
+
+        A clean shutdown must see their results, because Linux reports a failed sync only once.
+        """
         while self._running or self._fast_path.is_busy:
             await (asyncio.wait(self._running) if self._running else self._fast_path.wait_until_idle())
         self._fast_path.close()
@@ -152,8 +153,10 @@ class Flusher:
         return None
 
     def _flush_alone(self, replica: Replica, up_to: int | None) -> None:
-        """Flushes one log immediately, outside a flush round. A busy log in a slow directory is idle only between two
-        writes, so it cannot wait for a round.
+        """Flushes one log immediately, instead of with the next group of logs.
+
+        This is for a busy log in a slow directory. A flush can only begin between two of its writes, so it cannot wait
+        for the group.
         """
         log = replica.log
         if log.failure is not None or replica.is_stopped:

@@ -1,4 +1,5 @@
-"""Reports what the node keeps without using it: foreign folders, stray logs, and leftover segments.
+"""Reports unused data in the log directories: users' folders that are named like partitions, stray logs, and stale
+segment files.
 
 The operator resolves each by moving or removing it, so the node checks periodically whether they are still
 there.

@@ -30,9 +30,8 @@ CHECKPOINT_SLICE: Final = 128
 SCAN_SLICE: Final = 1024
 """The number of replicas per loop iteration, for jobs that only read a few values of each replica."""
 UNSYNCED_BYTES_MAX: Final = 64 << 20
-"""The most unsynced bytes that a log directory may keep after a periodic sync (`SYNC_INTERVAL_S`).
-
-This limits the time for crash recovery, which has to rewrite all unsynced bytes.
+"""The most unsynced bytes that may remain in a log directory after each periodic sync (`SYNC_INTERVAL_S`). This limits
+the time for crash recovery, which has to rewrite all unsynced bytes.
 """
 SYNC_INTERVAL_S: Final = 60.0
 """The interval between periodic syncs of the logs with the most unsynced bytes. Linux writes pages back after 30
@@ -115,7 +114,8 @@ class LogMaintenance:
     async def apply_retention(self) -> None:
         """Finds old segments on an executor, since that may read indexes, and deletes them on the event loop.
 
-        The log cleaner handles compacted logs: without it, Kafka applies no retention to them either.
+        Compacted logs are skipped, because the log cleaner applies their retention. As in Kafka, they have no retention
+        if the cleaner is disabled.
         """
         for _, replicas in self._by_directory():
             plain = [each for each in replicas if not each.log.config.is_compacted]

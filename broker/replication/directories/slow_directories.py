@@ -26,15 +26,14 @@ SLOW_WRITE_S: Final = 0.02
 SUSPECT_FOR_S: Final = 30.0
 SLOW_FOR_FACTOR: Final = 10
 SLOW_FOR_S: Final = 5.0
-"""The longest time for which a log directory counts as slow after its last slow write.
-
-Each slow write extends that time by SLOW_FOR_FACTOR times its own duration, up to this limit. The extension is
-proportional because a small write takes three times as much CPU time on the directory's thread as on the event loop.
-One brief stall should not cause that overhead for seconds.
+"""The longest time that a log directory counts as slow after its last slow write. Each slow write extends the slow
+period by SLOW_FOR_FACTOR times the write's duration, up to this limit. The period is kept short after a brief stall,
+because it is costly: writes then go to the directory's thread, where a small write takes three times as much CPU time
+as on the event loop.
 """
 WAITS_SAMPLE_S: Final = 0.001
-"""How long a reading of the event loop thread's wait counters is reused. Reading them takes longer than a small write,
-and reuse adds at most this much error.
+"""How long the event loop thread's wait counters (`ThreadWaits`) are cached. Reading them takes longer than a small
+write, and caching makes a measurement wrong by at most this time.
 """
 STRETCH_S: Final = 0.005
 """The longest time that a directory's thread works before it reports results to the event loop."""
@@ -104,8 +103,10 @@ class SlowDirectories:
         self.suspects[log_dir] = now_s + SUSPECT_FOR_S
 
     def is_slow(self, log_dir: str) -> bool:
-        """Whether the log directory currently counts as slow. This also drops the expired entries of other directories,
-        because any entry turns the fast path for Produce off.
+        """Whether the log directory currently counts as slow.
+
+        This also removes the expired entries of other directories, because the Produce fast path is off as long as
+        there is any entry.
         """
         now_s = self._clock.monotonic()
         return log_dir in [each for each in list(self.slow) if _is_until(self.slow, each, now_s)]
@@ -172,8 +173,11 @@ class DirectoryThread:
         self._lane.run(self._do, tuple(self._waiting)).add_done_callback(self._on_done)
 
     def _do(self, works: tuple[_Work, ...]) -> tuple[list[WorkResult], float]:
-        """Runs work on the thread for up to STRETCH_S. Returns the results, and the duration of a slow write or
-        0."""
+        """Runs the work items in order on the directory's thread, until STRETCH_S has passed.
+
+        Returns the results of the items that ran, and the duration of the last slow write among them, or 0 if none was
+        slow.
+        """
         outcomes: list[WorkResult] = []
         slow_s = 0.0
         now_s = self._clock.monotonic()

@@ -28,7 +28,9 @@ WRITES_AT_ONCE: Final = 64
 class AppendResult(NamedTuple):
     info: AppendInfo
     leader_epoch: int
-    """The leader epoch in which the batch was appended. The replica may have a newer epoch or role by now."""
+    """The leader epoch in which the batch was appended. By the time the caller sees this result, the replica may have a
+    newer epoch or be a follower.
+    """
 
 
 @dataclass(slots=True, eq=False, repr=False)
@@ -121,7 +123,10 @@ class WriteQueue:
         self.when_idle(start)
 
     def _notify_replica(self) -> None:
-        """Notifies the replica that the log has grown, unless other work now holds the log and will do so."""
+        """Tells the replica about finished writes, so that it can advance its high watermark.
+
+        Does nothing if the log is already in use by further work, which will call this again when it ends.
+        """
         if self._replica.is_stopped or self.is_writing:
             return
         if self._has_grown:
@@ -170,8 +175,11 @@ class WriteQueue:
         return writes
 
     def _write(self, writes: list[_Write], leader_epoch: int) -> None:
-        """Writes the batches on the directory's thread. Stops at the first error, including a full disk: if a smaller
-        later batch succeeded, its producer would assume that the earlier one did too."""
+        """Writes the batches on the directory's thread, and stops at the first error.
+
+        That includes a full disk, although a smaller batch might still fit. If a later batch succeeded, its producer
+        would assume that the earlier one had succeeded too.
+        """
         log = self._replica.log
         failure: Exception | None = None
         for write in writes:

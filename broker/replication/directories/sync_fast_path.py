@@ -1,4 +1,4 @@
-"""The fast path of `flusher.py`, for a flush that is one sync of an open file.
+"""The fast path of `flusher.py`, for a flush that only needs to sync one file that is already open.
 
 Each log directory has its own threads, so a hung disk delays only its own logs.
 """

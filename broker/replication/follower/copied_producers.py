@@ -1,4 +1,4 @@
-"""Compares the producers of a follower that has copied old records with those of its leader.
+"""Corrects a follower's producer state after it has copied old records, by comparing it with the leader's.
 
 A log does not record when a batch arrived. So a follower that copies old records would treat every producer in them as
 active, for a whole producer.id.expiration.ms. Record timestamps cannot show which producers have expired, because an
@@ -44,7 +44,9 @@ _Result: TypeAlias = DescribeProducersResponse.PartitionResponse
 
 
 class CopiedProducers:
-    """Asks one leader about its producers, on the connection of a fetcher."""
+    """Asks one leader which producers its partitions have, and corrects the followers' producer state accordingly. It
+    uses a fetcher's connection.
+    """
 
     def __init__(self, host: FollowerHost, progress: MutableMapping[ProducerState, CopyProgress]) -> None:
         """Creates the helper for one fetcher. All fetchers share `progress`, because a replica changes its fetcher
@@ -88,7 +90,8 @@ class CopiedProducers:
     async def compare_with_leader(self, connection: LeaderConnection) -> None:
         """Sends DescribeProducers for the replicas that are due, and updates their producer state. Raises OSError.
 
-        Nothing may be appended meanwhile, because the response would lack its producers.
+        The caller must not append to these logs meanwhile, because the producers of the new batches might be missing
+        from the response.
         """
         due, self.due = self.due, {}
         for replicas in slices(list(due), PARTITIONS_PER_REQUEST):

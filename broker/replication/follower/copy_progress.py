@@ -10,7 +10,9 @@ class CopyProgress:
     """Tracks when a follower must next compare one log's producers with its leader's."""
 
     end_offset: int | None = None
-    """The log end offset at which the follower next asks the leader. None if no request is planned."""
+    """The log end offset at which the follower will next ask the leader about its producers, or None if no such request
+    is planned.
+    """
     producer_count: int = 0
     """The number of producers that the log had after the last request to the leader."""
     leader_epoch: int = -1

@@ -20,8 +20,8 @@ from broker.replication.throttles import ReplicationQuota
 from protocol.messages.fetch import FetchRequest, FetchResponse
 
 RUN_S: Final = 0.5
-"""The longest time that the fast path runs without the fetcher's task. The task then handles a response, and refreshes
-the leader's address, the broker epoch and the fetch's maximum wait.
+"""The longest time that the fast path runs before it hands one response to the fetcher's task. This lets the task
+refresh the leader's address, the broker epoch and the fetch's maximum wait.
 """
 CALLBACK_S: Final = 0.005
 """The longest time spent on appending a response in the socket's callback. The fetcher's task appends the rest, in time
@@ -46,10 +46,14 @@ class FastFetchLoop:
         self._slow = slow
         self._quota = quota
         self._sync_deadlines: Deadlines = {}
-        """The group of pending timeouts in which this loop is registered while it waits for a sync."""
+        """The collection of pending timeouts to which this loop adds itself while it waits for a sync. Removing itself
+        cancels the timeout.
+        """
         self._advanced: list[FetchState] = []
         self.fetches = 0
-        """The number of fetches that the fast path has sent itself. The first fetch of each run is not counted here."""
+        """The number of fetches that the fast path has built and sent, not counting the request that is passed to
+        `start`.
+        """
 
     def start(self, connection: LeaderConnection, request: FetchRequest) -> asyncio.Future[FetchResponse | None] | None:
         """Starts the fast path by sending an incremental fetch. Returns None if the connection is not open.
@@ -135,7 +139,10 @@ class FastFetchLoop:
         return True
 
     def on_changed(self) -> None:
-        """Ends a wait for a sync, because the next request needs more than new offsets."""
+        """Hands control back to the fetcher's task if the fast path is waiting for a sync.
+
+        Call this when a partition has changed, because the fast path can update only the offsets in its next request.
+        """
         if self._sync_deadlines.pop(self, None) is not None:
             self.expire()
 

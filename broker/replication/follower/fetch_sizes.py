@@ -23,16 +23,19 @@ class FetchSizes:
         self._is_throttled = is_throttled
 
     def first_bytes(self, partitions: int) -> int:
-        """Returns the fetch size for a replica outside the ISR, until a response shows whether it has a backlog.
+        """Returns the fetch size for a replica outside the ISR, while it is not yet known how far behind that replica
+        is.
 
-        A large response would delay the in-sync partitions that producers wait for, so a small total is divided among
-        the `partitions` replicas in this state.
+        `partitions` is the number of such replicas. They share a small total, because a large response would delay the
+        in-sync partitions that producers wait for.
         """
         return max(min(FIRST_FETCH_BYTES // partitions, self.in_sync_bytes), 1)
 
     def backlog_bytes(self, topic: str, partitions: int) -> int:
-        """Returns the fetch size for a replica with a backlog. The total is divided among `partitions` replicas, so
-        that a short backlog does not wait long for its turn.
+        """Returns the fetch size for a replica that has many old records to copy.
+
+        `partitions` is the number of such replicas. They share the total equally, so that a small backlog does not wait
+        behind a large one.
         """
         # A quota is charged after the read, and forgets it within seconds. So large reads would exceed a low rate.
         return (

@@ -18,7 +18,9 @@ from broker.environment.change_notifier import ChangeNotifier
 from broker.environment.environment import Clock
 
 DOUBT_S: Final = 0.15
-"""How long a Metadata response waits after the connection to a leader broke, unless a reconnect is refused."""
+"""How long Metadata responses are delayed after the connection to a leader has broken. If the leader then refuses a new
+connection, they are delayed for longer.
+"""
 WAIT_MAX_S: Final = 1.0
 
 

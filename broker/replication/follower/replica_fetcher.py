@@ -53,10 +53,14 @@ logger = logging.getLogger(__name__)
 LATEST: Final = -1
 EARLIEST: Final = -2
 GRACE_S: Final = 0.005
-"""How long to wait for a response before interrupting the fetch in favor of new partitions."""
+"""How long newly added partitions wait for the response to a running fetch, before the fetcher interrupts that
+fetch.
+"""
 SHORTEST_WAIT_S: Final = 0.01
 WAIT_GROWTH: Final = 0.1
-"""The maximum wait of a fetch at the leader, as a fraction of the time since partitions were last added."""
+"""The factor that gives a fetch's `max_wait_ms` from the time since partitions were last added. More partitions often
+follow soon, so the wait starts short and grows.
+"""
 REMOTE_LOOKUPS_MAX: Final = 8
 SYNC_WAIT_S: Final = 1.0
 """The longest time that a fetch waits for syncs."""
@@ -236,8 +240,11 @@ class ReplicaFetcher:
             self._idle = None
 
     async def _until_synced(self) -> None:
-        """Waits for the syncs that must precede the next fetch. Other partitions wait too instead of being fetched
-        separately, because logs are synced together and usually quickly."""
+        """Waits until the appended records are synced, where that is required before the next fetch.
+
+        Partitions that need no sync wait too, instead of getting a separate fetch. Logs are synced together, and that
+        is usually quick.
+        """
         start_s = self._clock.monotonic()
         end_s = start_s + SYNC_WAIT_S
         for state in self.machine.unsynced:
@@ -300,8 +307,11 @@ class ReplicaFetcher:
         return min(self._settings.wait_max_ms, round(wait_s * 1000))
 
     async def _look_up(self, states: Sequence[FetchState]) -> None:
-        """Asks the leader where the logs end, and then where they begin. The order matters, since both offsets only
-        grow."""
+        """Asks the leader for its log end offsets and then its log start offsets, for partitions whose fetch offset was
+        out of range.
+
+        The order matters, because both offsets can grow between the two requests.
+        """
         ends = await self._offsets(states, LATEST)
         starts = await self._offsets(states, EARLIEST)
         now_s = self._clock.monotonic()

@@ -30,7 +30,9 @@ class FollowerStartOffsets:
         self._write_checkpoint = write_checkpoint
         self._on_stored = on_stored
         self._reported: dict[Replica, int] = {}
-        """The old offset that is still reported, for logs whose new start offset is not on disk yet."""
+        """For each log whose new log start offset is not checkpointed yet, the previous one, which is still reported to
+        the leader.
+        """
 
     def reported_offset(self, replica: Replica) -> int:
         start_offset = replica.log.log_start_offset

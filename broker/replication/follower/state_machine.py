@@ -9,8 +9,8 @@
 
 Pure: no I/O, no clock. The driver asks for truncations (`cuts`), offset lookups (`look_ups`) and the next fetch
 (`next_fetch`), executes them, and reports the results. A response applies only to partitions that have not changed
-since the request. After an error a partition backs off exponentially, starting briefly, because most errors only mean
-that one broker has newer metadata. An out-of-sync partition also pauses while replication is throttled.
+since the request. After an error a partition backs off exponentially. The first pause is short, because most errors
+only mean that one broker has newer metadata. An out-of-sync partition also pauses while replication is throttled.
 
 Truncation (KIP-101, KIP-279): each fetch carries the epoch of the last record. If the logs have diverged, the leader
 returns the last epoch and offset that they can have in common. The follower truncates accordingly and fetches again
@@ -53,15 +53,14 @@ from storage.log_config import LogConfig
 FIRST_BACKOFF_S: Final = 0.02
 NO_EPOCH: Final = -1
 NAMED_AT_ONCE: Final = 80
-"""The most partitions that one fetch adds to a session, so that the thousands of partitions of a failover block neither
-broker for long.
-
-The next request follows immediately with more. Updated offsets of partitions that are already in the session are not
-limited: producers wait for them, and without the update the leader would send the same records again.
+"""The most partitions that one fetch request adds to a session. After a failover, adding thousands at once would block
+both brokers for long, so they are spread over consecutive requests. The limit does not apply to new offsets of
+partitions that are already in the session. Producers wait for those offsets, and without them the leader would send the
+same records again.
 """
 CATCHING_UP_SHARE: Final = 0.25
-"""The fraction of `NAMED_AT_ONCE` that is reserved for partitions that are catching up, so that in-sync partitions
-cannot starve them.
+"""The fraction of the partitions added by one fetch (`NAMED_AT_ONCE`) that is reserved for replicas that are catching
+up, so that in-sync replicas cannot starve them.
 """
 
 FetchKey = tuple[Uuid, int]
@@ -283,23 +282,26 @@ class FetchState:
     def __init__(self, replica: Follower, leader_epoch: int, *, is_awaited: bool) -> None:
         self.replica = replica
         self.is_awaited = is_awaited
-        """Whether the leader's high watermark may be waiting for this replica.
-
-        It becomes true as soon as the replica fetches from the last known high watermark, even before the metadata
-        shows it in the ISR. It becomes false after a response that leaves the replica behind the high watermark.
+        """Whether the leader's high watermark, and so producers, may be waiting for this replica. It becomes true as
+        soon as the replica's fetch offset reaches the last known high watermark, even before the metadata shows the
+        replica in the ISR. It becomes false if a response leaves the replica behind the high watermark.
         """
         self.key: FetchKey = (replica.topic_id, replica.topic_partition.partition)
         self.leader_epoch = leader_epoch
         self.phase = FetchPhase.FETCHING
         self.cut: Truncation | None = None
         self.lag: int | None = None
-        """How far the log was behind the leader's high watermark with the last response."""
+        """How many offsets the log was behind the leader's high watermark after the last response. None before the
+        first response.
+        """
         self.had_backlog = False
-        """Whether the replica was lagging before the last response. The next response may then be large too, because it
-        has all records that were written meanwhile.
+        """Whether the replica was still lagging before the last response. Even if it has now caught up, the next
+        response may be large, because it has all records that were written in the meantime.
         """
         self.has_matched = False
-        """Whether the leader has accepted the log's end since the last truncation."""
+        """Whether a fetch has succeeded since the last truncation, which shows that the log has not diverged from the
+        leader's.
+        """
         self.is_returning = False
         """Whether the replica was outside the ISR when it began to follow in this epoch."""
         self.failures = 0
@@ -312,8 +314,8 @@ class FetchState:
         self.last_fetched_epoch = NO_EPOCH
         log = replica.log
         self.unconfirmed = log.unconfirmed_tail
-        """The end of the log that crash recovery could not confirm. It is compared with the leader's log before any
-        append.
+        """The log's last batches, if crash recovery could not verify their offsets or leader epochs. They are compared
+        with the leader's log before any append.
         """
         self.resume()
         if self.last_fetched_epoch == NO_EPOCH and log.high_watermark < log.log_end_offset:
@@ -344,10 +346,10 @@ class FetchState:
 
     @property
     def has_backlog(self) -> bool:
-        """Whether the replica has old records to fetch, and no producer waits for it.
+        """Whether the replica is catching up: it has old records to fetch, and no producer waits for it.
 
-        A replica with an unconfirmed tail counts too, because the response that repeats the tail also has all later
-        records.
+        A replica that must fetch its last batches again after a crash (`unconfirmed`) counts too, because that response
+        will also have all later records.
         """
         return not self.is_awaited and (bool(self.lag) or self.unconfirmed is not None)
 
@@ -418,8 +420,10 @@ class FetcherStateMachine:
     # Which partitions.
 
     def add(self, replica: Follower, leader_epoch: int, *, is_in_sync: bool = False) -> bool:
-        """Fetches the replica from now on. Returns False if it is fetched in this epoch already. A throttle must not
-        delay the first fetch of a replica that `is_in_sync`, because producers wait for it."""
+        """Starts fetching the replica. Returns False if it is already being fetched in this leader epoch.
+
+        If `is_in_sync` is set, no throttle delays the first fetch, because producers are waiting for the replica.
+        """
         if self.has(replica, leader_epoch):
             return False
         state = FetchState(replica, leader_epoch, is_awaited=is_in_sync)
@@ -447,8 +451,10 @@ class FetcherStateMachine:
         self._touch(state)
 
     def misplaced(self) -> list[FetchState]:
-        """Returns the partitions that must move between the regular connection and the connection for backlogs. Move
-        them only between two requests, or the leader could get an older offset after a newer one.
+        """Returns the partitions that are on the wrong connection. Replicas that are catching up use a separate
+        connection from those that are in sync.
+
+        Move them only between two requests, or the leader could get an older offset after a newer one.
         """
         return [
             state
@@ -500,8 +506,10 @@ class FetcherStateMachine:
 
     @property
     def awaits_sync(self) -> bool:
-        """Whether the next fetch must wait for a sync. It waits for the syncs of partitions that producers wait for
-        (`is_awaited`), or for every sync if there are no such partitions.
+        """Whether the next fetch must wait for a log to be synced.
+
+        If producers wait for any of this fetcher's partitions (`is_awaited`), only the syncs of those partitions count.
+        Otherwise all syncs count.
         """
         if not self._unsynced:
             return False
@@ -520,8 +528,8 @@ class FetcherStateMachine:
         return True
 
     def start_moved(self, key: FetchKey) -> bool:
-        """Schedules the partition's new log start offset for the next fetch. Returns False if it is not fetched
-        here.
+        """Makes the next fetch report the partition's new log start offset. Returns False if this state machine does
+        not fetch the partition.
         """
         if key not in self._states:
             return False
@@ -655,8 +663,10 @@ class FetcherStateMachine:
             self._unsynced[key] = None
 
     def continue_with(self, request: FetchRequest, advanced: list[FetchState]) -> bool:
-        """Turns `request` into the next fetch, in place, for the fast path. Returns False if the records have to be
-        synced first, or if partitions other than `advanced` have changed too.
+        """Turns `request` into the next fetch, in place, for the fast path. `advanced` are the partitions whose fetch
+        offsets have moved.
+
+        Returns False, and changes nothing, if records must be synced first, or if any other partition has changed too.
         """
         if self._unsynced or len(self._changed) != len(advanced):
             return False
@@ -776,9 +786,12 @@ class FetcherStateMachine:
             self._lagging.pop(state.key, None)
 
     def overlapped(self, state: FetchState, first_offset: int) -> None:
-        """Schedules a truncation, because the leader's batch starts before this log's end. That happens at the start of
-        a log whose first records were deleted, and after a truncation inside a batch. The whole batch replaces the part
-        in this log."""
+        """Schedules a truncation to `first_offset`, because the leader has sent a batch that starts there, before this
+        log's end.
+
+        That happens if the log's first records were deleted or the log was truncated, at an offset inside a batch. The
+        leader's whole batch then replaces the part that this log has.
+        """
         if self.is_current(state):
             log = state.replica.log
             state.truncate(Truncation(first_offset, is_whole=log.log_start_offset == log.log_end_offset))
@@ -833,7 +846,9 @@ class FetcherStateMachine:
                 self.pause(state, now_s)
 
     def mark_outdated(self, state: FetchState, high_watermark: int) -> None:
-        """Stops fetching a log that has to be copied again."""
+        """Stops fetching a log that has missed tombstones which the leader has since removed. Such a log must be copied
+        again from scratch.
+        """
         state.phase = FetchPhase.OUTDATED
         self._set_lag(state, high_watermark)
         self._touch(state)

@@ -26,8 +26,8 @@ from protocol.errors import ErrorCode
 
 FETCHES_COMPLETED_PER_SLICE: Final = 32
 LONG_POLL_DELAY_MAX_S: Final = 0.045
-"""The most by which an empty fetch may exceed its maximum wait, so that many can expire together. Including the timer's
-error, the delay stays under 50 ms.
+"""The most that an empty fetch may be delayed beyond its maximum wait, so that one timer can expire many fetches
+together. Including the timer's error, the delay stays under 50 ms.
 """
 
 OnOutcome = Callable[[ErrorCode], None]
@@ -35,7 +35,9 @@ OnOutcome = Callable[[ErrorCode], None]
 
 
 class OffsetWait:
-    """Waits until an offset is reached at each of several partitions. Subclasses have the timeout and the result."""
+    """The base class of requests that wait until each of several partitions has reached an offset. Subclasses implement
+    the timeout and the result.
+    """
 
     __slots__ = ("_open",)
 
@@ -61,7 +63,9 @@ class OffsetWait:
             queue.drop_finished()
 
     def _on_finished(self) -> None:
-        """Called once every partition has its outcome. The call happens during the last partition's state change."""
+        """Called when the last partition has its result. The call is synchronous, in the middle of that partition's
+        state change.
+        """
         raise NotImplementedError
 
 
@@ -161,7 +165,9 @@ class DelayedFetch(Deferred[Any]):
         self._deadlines = purgatory.timeouts.add(self, max_wait_ms)
         self.missing_bytes = min_bytes
         self.watched: dict[WatchedReplica, tuple[object, int]] = {}
-        """The request for each partition, and its readable bytes."""
+        """For each replica that this fetch waits on: the partition's entry in the request, and the number of bytes
+        available to read.
+        """
         self.is_waiting = True
 
     def watch(self, replica: WatchedReplica, requested: object, size: int = 0) -> None:
@@ -179,7 +185,9 @@ class DelayedFetch(Deferred[Any]):
             self.expire()
 
     def expire(self) -> None:
-        """Ends the wait. The fetch is completed after the current callback, which may append to more partitions."""
+        """Ends the wait. The response is built only after the current event loop callback, because that callback may
+        append to more partitions.
+        """
         if self.is_waiting:
             self.is_waiting = False
             self._deadlines.pop(self, None)
@@ -209,14 +217,18 @@ _FUTURES: Final = (asyncio.Future, Deferred)
 
 
 def expire_fetches(awaited: Iterable[object]) -> None:
-    """Ends the waits of a connection's fetches, because its later responses queue behind them."""
+    """Ends the wait of each delayed fetch among a connection's pending responses, because the responses after it cannot
+    be sent before it.
+    """
     for each in awaited:
         if isinstance(each, DelayedFetch):
             each.expire()
 
 
 class FetchPurgatory:
-    """Rechecks and completes delayed fetches, in slices, because one append can wake a thousand."""
+    """Checks waiting fetches for new data, and completes them. The work is spread over event loop iterations, because
+    one append can wake a thousand fetches.
+    """
 
     def __init__(self, loop: asyncio.AbstractEventLoop, timeouts: Timeouts) -> None:
         self._loop = loop

@@ -17,8 +17,8 @@ from broker.replication.partition import DISK_FULL_MAX_BYTES, NO_EPOCH, UNKNOWN_
 from broker.replication.replica import Replica
 
 TAKEN_AT_ONCE: Final = 1000
-"""The most partitions that `take_positions` handles per request. The partitions of a larger new session become idle
-over several requests, so that no request blocks the event loop.
+"""The most partitions that `take_positions` handles per request. A larger new session takes several requests until all
+its partitions are handled, so that no request blocks the event loop.
 """
 
 
@@ -71,7 +71,9 @@ def take_positions(
 
 
 def _keeps_consumer(host: FetchHost, replica: Replica, params: FetchParams, offset: int) -> bool:
-    """Whether this broker will keep serving the consumer, without redirecting it, until the replica's state changes."""
+    """Whether this broker will serve the consumer itself, instead of redirecting it to another replica, at least until
+    the replica's state changes.
+    """
     state = replica.state
     if not state.is_leader:
         return state.is_follower_in_isr and not params.leader_only

@@ -51,10 +51,8 @@ NOT_URGENT: Final = frozenset({ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOP
 COPIED_BYTES_MAX: Final = 16 * 1024
 """The largest file range that is copied into a fetch response. Copying is cheaper than sending it separately."""
 LOOKUPS_MAX: Final = 256
-"""The maximum number of disk lookups for one fetch.
-
-With more, the segment files opened by one lookup could be evicted by the next, and the data would probably not fit in
-the response anyway.
+"""The most index lookups on disk that one fetch performs. With more, the segment files opened for early lookups could
+be closed again before they are read. The data would probably not fit in the response anyway.
 """
 
 # Shared by all responses that do not set them; nothing ever changes these.
@@ -142,15 +140,18 @@ class FetchResult:
         self.responses: PartitionResponses = []
         self.size = 0
         self.has_records = False
-        """Whether a whole batch with records is known to be in the response. Only `_fit_to_records` looks for one."""
+        """Whether the response is known to contain a whole, non-empty batch. This is tracked only when
+        `_fit_to_records` reduces a response for a slow link.
+        """
         self.is_urgent = False
-        """Whether there is an error, a divergence, a preferred read replica or remote records, which must be returned
-        without waiting."""
+        """Whether the fetch must be answered without waiting. That is so if a partition has an error, a diverging
+        epoch, a preferred read replica, or records from remote storage.
+        """
         self.remote_wait_ms = 0
         """How long the fetch may wait for remote reads in progress, even if its own timeout is shorter."""
         self.cold: list[DiskLookup] = []
         self.failures: list[tuple[Replica, StorageError]] = []
-        """Failures on an executor, for the event loop to report."""
+        """The storage errors that occurred while reading on an executor. The event loop reports them afterwards."""
         self.requested: dict[Replica, FetchPartition] = {}
         """The replicas at which the fetch can wait for more data, with the request for each."""
         self.available: dict[Replica, int] = {}
@@ -168,9 +169,10 @@ def read_all(
 ) -> FetchResult:
     """Reads the partitions of a fetch in order, within its size limits.
 
-    `is_first_read` is False after the fetch has waited, when a follower's position is already recorded. Pass `wait` on
-    an executor: the call then reads from disk instead of returning lookups, and leaves failures to the caller. Pass
-    `result` to add to the data already read from other partitions.
+    `is_first_read` is False when the fetch is read again after its wait; a follower's position is then not recorded
+    again. Set `wait` only on an executor. The call then blocks on the disk instead of returning a `DiskLookup`, and
+    leaves it to the caller to report storage errors. Pass `result` to add to the data already read from other
+    partitions.
     """
     if result is None:
         result = FetchResult(params.max_bytes)
@@ -237,7 +239,7 @@ def read_all(
 def is_at_leaders_end(replica: Replica, requested: FetchPartition) -> bool:
     """Whether the fetch offset is at the leader's log end, with no new high watermark to send.
 
-    This is a cheap check that a fetch which found nothing does not need to be read again.
+    If so, a fetch that found nothing would still find nothing, so this cheap check saves reading the partition again.
     """
     state = replica.state
     return (
@@ -249,8 +251,10 @@ def is_at_leaders_end(replica: Replica, requested: FetchPartition) -> bool:
 
 
 def available_bytes(manager: FetchHost, params: FetchParams, replica: Replica, requested: FetchPartition) -> int:
-    """Returns the bytes that a waiting fetch would now get from this partition, or a huge number to make it read
-    again."""
+    """Returns how many bytes a waiting fetch would now get from this partition.
+
+    Returns the fetch's `min_bytes` if the wait should end anyway, for example because of an error.
+    """
     try:
         replica.check_epoch(requested.current_leader_epoch, leader_only=params.leader_only)
         partition_log = replica.log
@@ -270,8 +274,10 @@ def available_bytes(manager: FetchHost, params: FetchParams, replica: Replica, r
 
 
 def readable_bytes(log: Log, offset: int, max_bytes: int, end_offset: int, min_bytes: int) -> int:
-    """Returns the number of bytes readable from `offset`, or `min_bytes` if there is a gap that the reader must learn
-    of immediately. Raises the same errors as `Log.read` with `wait=False`.
+    """Returns the number of bytes that can be read from `offset` on.
+
+    If there are only unused offsets, it returns `min_bytes`, so that the fetch ends at once and the reader can skip
+    them. Raises the same errors as `Log.read` with `wait=False`.
     """
     recent = log.locate_recent(offset, max_bytes, end_offset)
     if recent is not None:
@@ -281,8 +287,11 @@ def readable_bytes(log: Log, offset: int, max_bytes: int, end_offset: int, min_b
 
 
 def warm_up(cold: list[DiskLookup]) -> None:
-    """Performs the lookups on an executor. Errors are ignored here, since the following read repeats and reports
-    them."""
+    """Runs index lookups that block on the disk, so that the following read on the event loop finds everything cached.
+    Run this on an executor.
+
+    Errors are ignored, because that read will meet them again and report them.
+    """
     for each in cold:
         try:
             if found := each.log.read(each.offset, each.max_bytes, max_offset=each.max_offset):
@@ -511,7 +520,9 @@ def _records_of(found: LogSlice, log: Log) -> Any:
 
 
 def records_at(log: Log, file: File, position: int, size: int) -> Any:
-    """Returns the bytes of a segment as a response holds them: copied if they are few, else as a range of the file."""
+    """Returns a byte range of a segment in the form that a response needs: a copy of the bytes if the range is small,
+    and otherwise a reference to the file range.
+    """
     if size <= COPIED_BYTES_MAX:
         try:
             data = file.pread_nowait(size, position)
@@ -523,10 +534,10 @@ def records_at(log: Log, file: File, position: int, size: int) -> Any:
 
 
 def _missing_end(log: Log, end_offset: int) -> bytes:
-    """Returns an empty batch in place of the log's last batches, which compaction has removed.
+    """Returns an empty batch that stands in for the log's last batches, if compaction has removed those.
 
-    Otherwise readers would wait there until the next append: followers would never catch up, and consumers never reach
-    the end. Apache Kafka's cleaner leaves such a batch in the log, but older releases did not.
+    Without it, readers would wait before the log's end until the next append: followers would never catch up, and
+    consumers never reach the end. Apache Kafka's cleaner leaves such a batch in the log, but older releases did not.
     """
     last_offset = end_offset - 1
     epoch = log.leader_epochs.epoch_for_offset(last_offset)

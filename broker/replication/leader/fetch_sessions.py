@@ -30,12 +30,12 @@ INITIAL_EPOCH: Final = 0
 FINAL_EPOCH: Final = -1
 NO_SESSION: Final = 0
 EVICTION_S: Final = 120.0
-"""The age at which a fetch session may be evicted. A session unused for this long is stale, and a session younger than
-this is not evicted in favor of a larger one.
+"""The time that decides when a fetch session may be evicted from a full cache. A session that is unused for this long
+may always be evicted. A session that is older than this may be evicted in favor of a larger one.
 """
 REFUSAL_S: Final = 1.0
-"""The minimum interval between searches of a full session cache on behalf of consumers. A consumer without a session
-asks for one in every fetch.
+"""How long a full session cache refuses consumers without searching again for a session to evict. This is needed
+because a consumer without a session asks for one in every fetch.
 """
 EPOCH_MAX: Final = 2**31 - 1
 TOPIC_ID_VERSION: Final = 13
@@ -61,7 +61,7 @@ class FetchContext:
 
     @property
     def partitions(self) -> list[FetchPartition]:
-        """The partitions that are not idle."""
+        """The request's partitions, except those that are skipped because they have nothing new to read."""
         return self._partitions
 
     @property
@@ -216,8 +216,11 @@ class FetchSessions:
     def find_next(
         self, session_id: int, epoch: int, asked: Iterable[Asked], uses_topic_ids: bool
     ) -> FetchSession | None:
-        """Applies an incremental request on the fast path, and returns its session. Returns None unless the request is
-        the next one in the session and adds no partition. Continue with `advance`, or after None with `open`.
+        """Applies an incremental fetch request to its session on the fast path, and returns the session. The caller
+        then calls `advance`.
+
+        Returns None if the session is unknown, the epoch is wrong, or the request adds a partition. The caller must
+        then use `open`.
         """
         session = self._sessions.get(session_id)
         if session is None or session.epoch != epoch or session.uses_topic_ids is not uses_topic_ids:
@@ -242,7 +245,9 @@ class FetchSessions:
         self._sessions[session.id] = self._sessions.pop(session.id)
 
     def refuses(self, size: int) -> bool:
-        """Whether the session cache is full and has just refused a session of at least `size` partitions."""
+        """Whether a new session with `size` partitions would be refused. That is so if the cache is full, and has just
+        refused a session that was at least as large.
+        """
         is_full = len(self._sessions) >= self._slots_max
         return is_full and size <= self._refused_size and self._clock.monotonic() < self._refused_until_s
 

@@ -60,7 +60,9 @@ class IdleResponses:
 
 
 class IdleResponse(msgspec.Struct, eq=False):
-    """Links one idle partition with its replica. Implements `IdleReader`."""
+    """The cached response for a partition with nothing new to read. The partition's replica calls `wake` when that
+    changes. Implements `IdleReader`.
+    """
 
     owner: IdleResponses
     asked: Asked

@@ -2,9 +2,9 @@
 responses.
 
 One request is in flight at a time, oldest proposals first. A partition has at most one proposal (KIP-497), which bounds
-the queue. An unanswered proposal stands and is resent, because it may have been committed. If the controller has newer
-state, the proposal also stands until that metadata arrives; if the controller merely rejects the replica, it is
-withdrawn.
+the queue. An unanswered proposal stays pending and is resent, because it may have been committed. If the controller has
+newer state, the proposal stays pending until that metadata arrives. If the controller merely rejects the replica, the
+proposal is withdrawn.
 
 Counterpart: DefaultAlterPartitionManager, Partition.handleAlterPartitionUpdate.
 """
@@ -44,8 +44,8 @@ OVERTAKEN: Final = frozenset(
         ErrorCode.NEW_LEADER_ELECTED,
     }
 )
-"""The AlterPartition errors that mean that the controller has newer state. The proposal stands until that metadata
-arrives.
+"""The AlterPartition errors which mean that the controller has newer state than this broker. The ISR proposal stays
+pending until that metadata arrives.
 """
 
 

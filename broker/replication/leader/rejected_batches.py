@@ -52,12 +52,12 @@ By then a client has abandoned a silent connection and its in-flight requests. I
 its later batches reach the log's normal sequence check after this time.
 """
 BEGINNINGS: Final = 3
-"""The number of times that a producer must restart its retries from the same batch before its earlier batches count as
-abandoned. Once is not enough, because late requests from a lost connection look the same.
+"""How many times a producer must begin its retries with the same batch before the broker assumes that it has dropped
+all earlier batches. Once is not enough, because late requests from a lost connection look the same.
 """
 AWAITS_SPLIT: Final = ErrorCode.NOT_ENOUGH_REPLICAS
-"""The error for batches that follow a producer's oversized first batch. Every client retries after it, and knows that
-nothing was written.
+"""The error for batches that arrive while a producer may still be splitting its oversized first batch. This code is
+used because every client retries after it, and knows that nothing was written.
 """
 REFUSALS_MAX: Final = 10_000
 
@@ -91,7 +91,11 @@ class _Rejection:
         self.came(sequence)
 
     def came(self, sequence: int) -> None:
-        """Records that the batch with this sequence was rejected too, even if only because of the gap before it."""
+        """Records that the batch with this sequence was rejected as well.
+
+        If the producer keeps starting its retries with this batch, it has given up the earlier ones, and `first` moves
+        up to this sequence.
+        """
         if not _is_behind(sequence, self._latest):
             self._beginnings = self._beginnings + 1 if sequence == self._beginning else 1
             self._beginning = sequence
@@ -129,13 +133,16 @@ class RejectedBatches:
     def __init__(self, monotonic: Callable[[], float]) -> None:
         self._monotonic = monotonic
         self.refusals: dict[_Key, _Rejection] = {}
-        """The recent rejections per producer and partition, oldest update first. While this is empty, appends need no
-        check.
+        """The recent rejections by producer and partition, least recently updated first. While this is empty, appends
+        need no check.
         """
 
     def check_first(self, replica: LeaderReplica, batch: RecordBatch) -> None:
-        """Raises ApiError if the log would accept this as a producer's first batch although an earlier one was
-        rejected."""
+        """Raises ApiError if this batch would overtake an earlier, rejected batch of its producer.
+
+        The check is needed only for a producer that the log does not know yet, because the log accepts any sequence
+        from such a producer.
+        """
         self._forget_old()
         if not _is_idempotent(batch) or replica.log.producer_state.knows_next_sequence(batch.producer_id):
             return
@@ -145,7 +152,12 @@ class RejectedBatches:
             raise ApiError(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, message)
 
     def reason(self, replica: LeaderReplica, records: memoryview | None, code: ErrorCode) -> ErrorCode:
-        """Returns the error to send to the producer for records that were rejected with `code`."""
+        """Returns the error code to send to the producer for records that were rejected with `code`, and remembers the
+        rejection.
+
+        If the batch is out of order only because an earlier batch was rejected, the result is that earlier batch's
+        error.
+        """
         if code not in (ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.MESSAGE_TOO_LARGE) and code not in PASSING:
             return code
         batch = _first_batch(records)
@@ -202,7 +214,9 @@ class RejectedBatches:
             del self.refusals[next(iter(self.refusals))]
 
     def _pending_rejection(self, replica: LeaderReplica, batch: RecordBatch) -> _Rejection | None:
-        """Returns the rejection for the batch's producer, if the log still waits for those sequences."""
+        """Returns the remembered rejection of this producer's earlier batches, or None if there is none or the log has
+        received those batches since.
+        """
         topic, partition = replica.topic_partition
         expected = _next_sequence(replica, batch)
         may_skip = not replica.log.producer_state.knows_next_sequence(batch.producer_id)

@@ -38,8 +38,10 @@ NameOf = Callable[[Uuid], str | None]
 
 
 class FetchPartition:
-    """A client's request for a partition and, in a session, the last values sent to it. `topic` is None while the id is
-    unknown."""
+    """One partition of a fetch request: what the client asked for and, in a session, the values last sent to it.
+
+    `topic` is None while the topic id cannot be resolved to a name.
+    """
 
     __slots__ = (
         "current_leader_epoch",
@@ -125,9 +127,11 @@ class FetchSession:
         self.active = partitions.copy()
         self.idle: dict[PartitionKey, IdlePartition] = {}
         self.unsent: Partitions = {}
-        """The idle partitions whose high watermark the reader does not know yet."""
+        """The idle partitions whose new high watermark has not been sent to the client yet."""
         self.reader: object = None
-        """Identifies the client and its fetch parameters. Partitions stay idle only while this is unchanged."""
+        """A value that identifies the client and its fetch parameters. If it changes, all idle partitions are read
+        again.
+        """
         self.waiting: DelayedFetch | None = None
         """The fetch that waits for partitions of this session."""
         self.reads = 0
@@ -200,14 +204,17 @@ class FetchSession:
         return sorted((self.active | self.unsent).values(), key=_RANK)
 
     def count_read(self) -> None:
-        """Counts one fetch for the metrics of the idle partitions, which `to_read` leaves out."""
+        """Counts a fetch in the metrics of the idle partitions. They are not actually read, because `to_read` leaves
+        them out.
+        """
         self.reads += 1
         for key in self.unsent:
             self.idle[key].counted_reads += 1
 
     def drop_sent(self) -> None:
-        """Removes the partitions from `unsent` whose current high watermark the response has just delivered. A high
-        watermark may have moved again since it was read.
+        """Removes from `unsent` the partitions whose current high watermark was in the response.
+
+        A partition stays if its high watermark has advanced again since the response was built.
         """
         for key, partition in list(self.unsent.items()):
             if partition.high_watermark == self.idle[key].replica.log.high_watermark:
@@ -215,7 +222,9 @@ class FetchSession:
 
 
 class IdlePartition(msgspec.Struct, eq=False):
-    """Links an idle partition of a session with its replica. Implements `IdleReader`."""
+    """A partition that its session's fetches skip, because it has nothing new to read. The partition's replica calls
+    `wake` when that changes. Implements `IdleReader`.
+    """
 
     session: FetchSession
     partition: FetchPartition
