@@ -1,14 +1,14 @@
 """Finds damage in this broker's replicas, and repairs it from the other replicas. Read `service.py` first.
 
-The scrubber (scrubber.py), a reader, or the loading of a log suspects a segment. The repair service (service.py) then
-schedules an attempt (log_repair.py), which verifies the segment, marks its damaged offsets as *holes*, and fills them
-with batches from other brokers (peers.py). `storage/damage` defines the terms, and works on the files.
-`comparison/` finds replicas that are intact, but have different records.
+A repair begins when a segment is reported as possibly damaged: by the scrubber (scrubber.py), by a reader, or while its
+log is loaded. The repair service (service.py) then schedules an attempt (log_repair.py), which verifies the segment,
+marks its damaged offsets as *holes*, and fills them with batches from other brokers (peers.py). `storage/damage`
+defines the terms, and works on the files. `comparison/` finds replicas that are intact, but have different records.
 
 Damage on one replica must never remove a committed batch from another. That would happen if a damaged leader shortened
 its log, because its followers would do the same. So a damaged log keeps its start and its end, and only refuses to read
-across a hole. The replica stays in the ISR, and no election is needed. That much holds without this package, whose job
-is to get the records back.
+across a hole. The replica stays in the ISR, and no election is needed. The storage layer guarantees all this by itself.
+This package's job is to get the records back.
 
 Apache Kafka has no counterpart.
 """

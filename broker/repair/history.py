@@ -2,7 +2,7 @@
 between replicas, and which replica was chosen to resolve each.
 
 If the file is lost, the scrubber starts over and finds the differences again, and earlier repairs no longer count
-towards a failing disk. The other brokers have the choices too.
+towards a failing disk. The operator's choices survive, because the other brokers store them too.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class Difference(msgspec.Struct, frozen=True, gc=False):
     topic_id: Uuid
     offset: int
     hashes: dict[int, int]
-    """The hash of each broker's record, when it was last read."""
+    """The hash of each broker's record at `offset` when it was last read, by broker id."""
     found_ms: int
     search_end: int | None = None
     """The offset up to which the log must be compared with the other replicas before the difference counts as resolved.
@@ -49,9 +49,8 @@ class Difference(msgspec.Struct, frozen=True, gc=False):
     None while the records at `offset` still differ.
     """
     search_offsets: dict[int, int] = {}
-    """For each other broker, the offset at which the comparison up to `search_end` will resume.
-
-    Finding a new difference interrupts that comparison.
+    """For each other broker's id, the offset at which comparing the rest of the log (up to `search_end`) will resume.
+    The offsets are kept if a new difference interrupts that comparison.
     """
 
     @property
@@ -76,8 +75,8 @@ class Difference(msgspec.Struct, frozen=True, gc=False):
 
 
 class Choice(NamedTuple):
-    """How a difference between a partition's replicas was resolved: the records of the leader in this epoch were
-    kept.
+    """The record of how diverged replicas of a partition were resolved: the version that the leader of `leader_epoch`
+    had was kept.
     """
 
     topic_id: Uuid
@@ -101,17 +100,16 @@ class History(msgspec.Struct):
     started_ms: int = 0
     finished_ms: int | None = None
     position: tuple[str, int, int] | None = None
-    """The topic, partition and offset at which an unfinished pass continues."""
+    """The topic, partition and offset at which an unfinished scrub continues, or None."""
     repairs: list[Repair] = []
     skipped: dict[str, str] = {}
     """The logs that the scrubber could not read completely when it last tried, each with the cause."""
     differences: dict[str, Difference] = {}
     """The known differences between replicas, by partition name."""
     choices: Choices = ()
-    """For each partition whose replicas differed, the operator's latest choice of which records to keep.
-
-    A choice is stored as long as the topic exists, because the backup may need it later: the backup can be reset to an
-    earlier point, or be disabled for a while.
+    """For each partition whose replicas have differed, the operator's latest choice of which records to keep. A choice
+    is stored as long as the topic exists, because the backup may still have to apply it much later: the backup can be
+    reset to an earlier point, or be disabled for a while.
     """
 
     def recent_repairs(self, now_ms: int) -> list[Repair]:

@@ -73,7 +73,9 @@ class LogRepair:
         self._lane = manager.executor.lane(f"{replica.log.log_dir}:scrub")
         self._verifier = LogVerifier(replica.log, bypasses_cache=True)
         self.difference: OtherRecordsError | None = None
-        """Set if the attempt found intact batches that differ from another replica's. It leaves them unchanged."""
+        """Set if this attempt has found intact batches whose records differ from another replica's. A repair never
+        replaces such batches.
+        """
 
     def _end_of(self, segment: Segment) -> int:
         """Returns where the segment ends. Raises LogChangedError if it is no longer part of the log."""
@@ -86,7 +88,9 @@ class LogRepair:
         return segments[number + 1].base_offset if number + 1 < len(segments) else log.log_end_offset
 
     async def _change(self, segment: Segment, work: Callable[[], T]) -> T:
-        """Changes the log between two appends. Raises LogChangedError if the segment is no longer part of it."""
+        """Runs `work`, which changes the log, while no append is in progress. Raises LogChangedError if the segment is
+        no longer part of the log.
+        """
 
         def checked() -> T:
             self._end_of(segment)
@@ -95,8 +99,9 @@ class LogRepair:
         return await self._replica.change_log(checked)
 
     async def _change_on_thread(self, segment: Segment, work: Callable[[], None]) -> None:
-        """Runs a change of the log that blocks on the disk on a thread, while appends wait. Raises LogChangedError if
-        the segment is no longer part of the log.
+        """Runs `work`, which changes the log and blocks on the disk, on a thread. Appends wait meanwhile.
+
+        Raises LogChangedError if the segment is no longer part of the log.
         """
         done: asyncio.Future[Exception | None] = asyncio.get_running_loop().create_future()
 
@@ -187,7 +192,9 @@ class LogRepair:
             raise LogChangedError
 
     def _set_holes(self, segment: Segment, holes: Sequence[Defect]) -> None:
-        """Records the holes, and replaces a vanished segment with an empty one."""
+        """Records the segment's damaged or missing offset ranges. If its file has vanished, an empty segment takes its
+        place.
+        """
         log = self._log
         if not holes or holes[0].evidence is not Evidence.LOST_SEGMENT:
             log.set_holes(segment, holes)
@@ -226,8 +233,9 @@ class LogRepair:
         logger.warning("%s: rebuilt the leader epochs, which went beyond the leader's", log.topic_partition)
 
     async def compare_gap(self, peers: Peers) -> None:
-        """Stops reporting a gap in the log's offsets if other replicas have it too, since compaction may have left
-        it.
+        """Checks whether other replicas have the same gap in their offsets as this log.
+
+        If so, compaction may have left the gap, and it is no longer reported as missing records.
         """
         log = self._log
         gap = self._log.missing
@@ -247,7 +255,10 @@ class LogRepair:
     # Filling.
 
     async def fill_holes(self, peers: Peers) -> str:
-        """Fills the log's holes from other replicas. Returns why a hole is left, or an empty string."""
+        """Replaces the log's damaged or missing records with those of other replicas.
+
+        Returns the reason why some remain damaged, or an empty string if all were repaired.
+        """
         log = self._log
         problem = ""
         for segment in [each for each in log.segments if each.holes]:
@@ -313,8 +324,11 @@ class LogRepair:
 
     @property
     def _is_in_sync(self) -> bool:
-        """Whether this replica is in the ISR. Nothing else shows that two compacted logs have not diverged, because
-        compaction hides where their epochs began."""
+        """Whether this replica is in the ISR.
+
+        For a compacted log, that is the only evidence that it has not diverged from other replicas. Leader epochs
+        cannot show it, because compaction hides where they began.
+        """
         return self._replica.state.is_leader or self._replica.state.is_follower_in_isr
 
     async def _fill(self, segment: Segment, defects: Sequence[Defect], peers: Peers) -> str:
@@ -355,10 +369,12 @@ class LogRepair:
         return problem
 
     async def _may_be_compaction(self, segment: Segment, gaps: Sequence[Defect], peers: Peers) -> bool:
-        """Whether compaction may have left the gaps, although the topic is no longer compacted.
+        """Whether the offset gaps may have been left by compaction, although the topic is no longer compacted.
 
-        A replica that was added after compaction was turned off has copied the gaps, without knowing their cause.
-        Filling them from a replica that was compacted less could bring deleted values back without their tombstones."""
+        A replica that was added after compaction was turned off has copied such gaps without knowing their cause. They
+        must not be filled from a replica that was compacted less, because that could bring deleted values back without
+        their tombstones.
+        """
         log = self._log
         if await self._lane.run(shows_compaction, log.segments):
             log.note_compacted()
@@ -403,8 +419,9 @@ class LogRepair:
         log.end_merge()
 
     def _check_no_difference_before(self, end_offset: int) -> None:
-        """Raises NoSourceError if the replicas differ below `end_offset`, where a merge would remove the intact records
-        that its source lacks.
+        """Raises NoSourceError if the replicas are known or suspected to have different records below `end_offset`.
+
+        A merge would be unsafe then, because it removes the intact local records that the other replica lacks.
         """
         offset = self._manager.find_difference(self._replica.topic_partition, self._replica.topic_id)
         if offset is not None and offset < end_offset:

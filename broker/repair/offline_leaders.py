@@ -2,7 +2,8 @@
 
 The controller learns only of failed directories, so it would leave this broker the leader of a log that it cannot
 serve. The broker assigns the replica to Kafka's LOST directory, which every controller respects. It does so only while
-another replica is in sync: otherwise the partition would have no leader to report the error, or an unclean election.
+another replica is in sync. Otherwise the result would be an unclean election, or a partition without any leader to
+report the error.
 """
 
 from __future__ import annotations
@@ -36,9 +37,11 @@ class OfflineLeaders:
         """
 
     def hand_over(self) -> None:
-        """Gives up the leadership of each offline log that has a successor. Call this periodically.
+        """Gives up the leadership of each partition whose log is offline here, if another in-sync replica can take
+        over. Call this periodically.
 
-        The next start that can open the log assigns it to its real directory again."""
+        The next start that can open the log assigns it to its real directory again.
+        """
         manager = self._manager
         own_id = manager.fetchers.settings.broker_id
         earlier = self._requested

@@ -1,4 +1,8 @@
-"""Copies the logs of outdated followers again from their leaders (`recopy.py`), one at a time, and retries failures."""
+"""Copies a follower's log again from the leader if it has missed tombstones that the leader has since removed
+(`recopy.py`).
+
+It copies one log at a time, and retries failures.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +35,9 @@ class OutdatedLogs:
         self._retries: dict[Replica, _Retry] = {}
 
     async def copy_all(self) -> None:
-        """Copies each outdated follower's log again, unless its retry is not due yet. Call this periodically."""
+        """Copies each log that has missed removed tombstones again from its leader. A log whose last attempt failed is
+        skipped until its backoff ends. Call this periodically.
+        """
         manager = self._manager
         outdated = manager.removed_tombstones.outdated
         for replica in list(outdated):

@@ -54,7 +54,7 @@ class Peers:
         self.sources: set[int] = set()
         self.is_denied = False
         self.problem = ""
-        """Why the last range was not read."""
+        """Why the most recent offset range could not be read from other replicas."""
 
     def close(self) -> None:
         for each in self._connections.values():
@@ -68,9 +68,9 @@ class Peers:
         It yields lists of batches. With `allows_gaps`, it also yields a `range` for offsets that are damaged on the
         brokers that might have them. Any other failure raises NoSourceError.
 
-        Offsets that one broker lacks are skipped only if all brokers lack them, because that broker may have lost them.
-        A compacted log is different: gaps are normal, and batches from several replicas should not be mixed. There the
-        first broker's response is used, and the next broker is asked only where the first has damage.
+        Offsets are skipped only if all brokers lack them, because a single broker may have lost them. A compacted log
+        is different: gaps are normal, and batches from several replicas should not be mixed. There the first broker's
+        response is used, and the next broker is asked only where the first has damage.
         """
         is_compacted = self._replica.log.may_have_gaps
         while offset < end_offset:
@@ -120,7 +120,10 @@ class Peers:
         return False
 
     async def count_skipping(self, gap: Defect) -> int | None:
-        """Returns how many other replicas have no batch at the start of the gap, or None unless all respond."""
+        """Returns how many other replicas have the same gap, that is, no batch at its first offset.
+
+        Returns None if any replica fails to respond.
+        """
         try:
             responses = [await self._fetch(each, gap.start_offset, 1) for each in self.ids]
         except NoSourceError:
@@ -128,8 +131,10 @@ class Peers:
         return sum(int.from_bytes(each[:8]) > gap.start_offset for each in responses) if all(responses) else None
 
     async def _find_end_of_damage(self, broker_id: int, start_offset: int, end_offset: int) -> int:
-        """Returns the offset at which another broker's hole ends, or at most `end_offset`. No response says where that
-        is, so this probes offsets in an exponential search."""
+        """Returns the offset at which another broker's damaged range ends, or `end_offset` if it reaches that far.
+
+        A fetch response does not say where the damage ends, so this probes offsets in an exponential search.
+        """
         bad = start_offset
         good = end_offset
         step = 1

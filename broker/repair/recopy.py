@@ -160,7 +160,9 @@ class DifferentLogRecopy(LogRecopy):
         super().__init__(manager, replica, replace_log)
         self._known_offset = known_offset
         self._doubtful_end = self._old.log_end_offset
-        """The offset below which the old log's records may differ from the leader's."""
+        """The old log's end offset when the copy began. Below it, the old log's records may differ from the
+        leader's.
+        """
         self._waiting_since_s: float | None = None
 
     async def _find_start(self, copy: Log, peers: Peers) -> int:

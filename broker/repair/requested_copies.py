@@ -1,5 +1,5 @@
 """Runs the copies that `barnabas cluster keep-replica` requests, one at a time. A follower replaces its log with a copy
-of the leader's (`recopy.py`). The leader saves its records that are not in tiered storage in a stray log.
+of the leader's (`recopy.py`). On the leader, the request saves the records that tiered storage lacks, in a stray log.
 
 The operator's choice is stored, but the progress of a copy is not. After a restart, either the old log or the complete
 copy is in place, and the command repeats its request.

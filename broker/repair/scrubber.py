@@ -68,7 +68,7 @@ class Scrubber:
         self._read_bytes = self._total_bytes = self._unchecked = 0
         self._coverage = Coverage()
         self._last_read: tuple[str, int] | None = None
-        """The last log that the running pass has finished."""
+        """The topic and partition of the log that the running scrub has finished most recently."""
 
     @property
     def _is_running(self) -> bool:
@@ -99,7 +99,9 @@ class Scrubber:
         )
 
     def follow_schedule(self) -> None:
-        """Starts or ends a pass as the settings require. Call this periodically."""
+        """Starts a scheduled scrub if one is due, or cancels it if scrubbing has been disabled. Call this
+        periodically.
+        """
         self._report_skipped()
         history = self._history.content
         interval_ms = self._config().barnabas_scrub_interval_ms
@@ -133,8 +135,10 @@ class Scrubber:
         self._task = asyncio.get_running_loop().create_task(self._run(comparison), name="scrubber")
 
     def _will_read(self, name: TopicPartition) -> bool:
-        """Whether the running scrub has yet to finish this partition. All brokers read in the same order, so two scrubs
-        never wait for each other.
+        """Whether a scrub is running and has not finished this partition yet.
+
+        Another broker's scrub may wait for it. That cannot deadlock, because all brokers read the partitions in the
+        same order.
         """
         return self._is_running and (self._last_read is None or _order(*name) > _order(*self._last_read))
 

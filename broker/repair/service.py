@@ -1,6 +1,6 @@
-"""Schedules the checks and repairs of this broker's replicas, and reports the holes that stay.
+"""Schedules the checks and repairs of this broker's replicas, and reports the damage that cannot be repaired.
 
-Each replica has at most one attempt at a time. A hole that cannot be filled is tried again with backoff.
+Each replica has at most one repair attempt at a time. A failed repair is retried with backoff.
 """
 
 from __future__ import annotations
@@ -41,9 +41,9 @@ RETRY_MAX_S: Final = 30.0
 ATTEMPTS_AT_ONCE: Final = 4
 READS_PER_SURVEY: Final = 8
 DIFFERENCES_LISTED: Final = 400
-"""The maximum number of differences listed, which is as many as fit into a status response."""
+"""The most differences between replicas that a status response lists. More would not fit."""
 RECHECK_BYTES_PER_S: Final = 8 << 20
-"""The rate at which a segment is checked again if readers keep suspecting it."""
+"""Limits how often a segment is verified again if readers keep reporting it as damaged, in bytes per second."""
 
 
 @dataclass(slots=True)
@@ -62,22 +62,26 @@ class _Case:
 
 
 def _has_impossible_epoch(replica: Replica) -> bool:
-    """Whether a follower's log has a later leader epoch than the partition itself, so that the leader refuses its
-    fetches. Another history causes that, or damage that no checksum reveals."""
+    """Whether a follower's log has a higher leader epoch than the partition itself, so that the leader rejects its
+    fetches.
+
+    The cause is either a log from a diverged history, or a damaged epoch field, which no checksum covers.
+    """
     return 0 <= replica.state.leader_epoch < replica.log.leader_epochs.latest and not replica.state.is_leader
 
 
 def _describe_accepted(log: Log) -> str:
-    """Describes the lost offset ranges whose loss the log has accepted.
-
-    Ranges below the log start offset are left out.
+    """Describes the offset ranges that the log has lost and now continues without. Ranges below the log start offset
+    are left out.
     """
     losses = [each for each in log.damage.accepted if log.log_start_offset <= each.end_offset]
     return "; ".join(f"the partition continues without {each}" for each in losses)
 
 
 def _describe_blockage(replica: Replica) -> Blockage:
-    """Returns the facts from which `doctor` chooses a remedy for a hole, such as whether a trim can remove it."""
+    """Returns the facts from which `doctor` chooses a remedy for a log's damaged records: whether this is the only
+    replica, and up to which offset the log could be trimmed to get past them.
+    """
     log = replica.log
     end_offset = log.holes[-1].end_offset
     is_state = log.config.is_compacted or log.topic_partition.topic in INTERNAL_TOPICS
@@ -111,9 +115,9 @@ class RepairService:
         self._gaps: set[tuple[TopicPartition, int]] = set()
         self._missing: dict[str, str] = {}
         self.differences: dict[Replica, int] = {}
-        """The offset at which a repair found intact records that differ from another replica's, by replica.
-
-        The `comparison` package takes over once it can read that offset on both replicas.
+        """For each replica, the offset at which a repair found intact records that differ from another replica's. The
+        entry stays until the `comparison` package can read that offset on both replicas, and so track the difference
+        itself.
         """
         self._is_stopped = False
         self.repairs = 0
@@ -153,7 +157,7 @@ class RepairService:
             self.request(replica, base_offset)
 
     def request(self, replica: Replica, *base_offsets: int) -> None:
-        """Schedules an attempt that checks the segments with these base offsets, and repairs the replica's log."""
+        """Schedules a repair attempt for the replica, which first verifies the segments with these base offsets."""
         case = self._cases.setdefault(replica, _Case())
         case.suspects.update(base_offsets)
         if case.attempt is None and not self._is_stopped:
@@ -177,9 +181,9 @@ class RepairService:
     async def survey(self) -> None:
         """Looks for replicas that need a check or a repair, and updates the reports. Call this periodically.
 
-        It picks up the logs that were loaded with holes. It also checks the offsets at which followers or consumers
-        have stopped: a broker sends batches unchecked, so a reader that gets no further may be the only sign of
-        damage.
+        It schedules repairs for the logs in which loading found damage. It also checks the batches at which followers
+        or consumers have stopped. A broker sends batches without verifying them, so a stuck reader may be the only sign
+        of damage.
         """
         manager = self._manager
         lagging = set()
@@ -335,11 +339,13 @@ class RepairService:
         return self._history.content.is_failing(directory.id, self._manager.clock.wall_ms())
 
     def _place_leadership(self, replica: Replica, case: _Case) -> None:
-        """Hands the leadership to another replica while this broker cannot fill its holes, and undoes that afterwards.
+        """Hands the leadership to another replica while this broker cannot repair its damaged records. After the
+        repair, this replica may lead again.
 
         Kafka has no request with which a leader resigns from one partition. Instead the broker assigns the replica to
         the LOST directory, which keeps any controller from making it the leader. It does so only while another replica
-        is in sync; otherwise the partition would get no leader, or an unclean election."""
+        is in sync; otherwise the partition would get no leader, or an unclean election.
+        """
         manager = self._manager
         known = manager.registration(replica)
         own_id = manager.fetchers.settings.broker_id
@@ -353,7 +359,9 @@ class RepairService:
             self._assign_directory(replica.topic_id, replica.topic_partition.partition, directory_id)
 
     def report(self) -> None:
-        """Updates the safeguards for holes that stay, missing records, different replicas, and failing disks."""
+        """Updates the problems that `doctor` shows for this broker: unrepaired damage, missing records, replicas that
+        differ, and failing disks.
+        """
         manager = self._manager
         details = {Reason.RECORDS_MISSING: dict(self._missing), Reason.SEGMENT_DAMAGED: {}}
         blockages: dict[Reason, dict[str, Blockage]] = {reason: {} for reason in details}

@@ -20,10 +20,12 @@ logger = logging.getLogger(__name__)
 
 
 def may_accept_loss(topic: str, replicas: tuple[int, ...], node_id: int, *, is_tiered: bool) -> bool:
-    """Whether a log may give up missing records without asking the operator.
+    """Whether a log may continue without its lost records, without asking the operator.
 
-    It may not if they could still exist elsewhere: in tiered storage, or on any of the assigned `replicas`, even one
-    that is down or out of sync. Nor may an internal topic, because the cluster would silently forget state."""
+    It may only if it is the partition's sole replica and is not tiered. Otherwise the records could still exist
+    elsewhere, even on a replica that is down or out of sync. Internal topics never may, because the cluster would
+    silently forget state.
+    """
     return replicas == (node_id,) and not is_tiered and topic not in INTERNAL_TOPICS
 
 

@@ -1,4 +1,6 @@
-"""Chooses the replicas from which a compacted log is repaired, by comparing how much of its holes each one has."""
+"""Chooses the replicas from which a compacted log is repaired, by comparing how many of the damaged records each one
+can supply.
+"""
 
 from __future__ import annotations
 
@@ -10,10 +12,10 @@ from storage.log import Log
 
 
 class Content(NamedTuple):
-    """How much of an offset range a replica has.
+    """How many records a replica has in an offset range, and how much of the range it can read.
 
-    Instances compare as tuples, and the greater one is the better source, because a replica with fewer records may have
-    lost some.
+    Instances compare as tuples. The greater one is the better source for a repair, because a replica with fewer records
+    may have lost some.
     """
 
     is_intact: bool
@@ -28,7 +30,7 @@ class Source(NamedTuple):
     of_log: Content
     broker_id: int
     compacted_holes: list[Defect]
-    """The holes of the local log for which this source has fewer records than offsets, which suggests that it has
+    """The local log's damaged ranges in which this replica has fewer records than offsets. That suggests that it has
     compacted them.
     """
 

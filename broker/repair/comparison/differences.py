@@ -31,12 +31,16 @@ from broker.replication.replica_manager import ReplicaManager
 from protocol.ids import TopicPartition, Uuid
 
 Proofs = Mapping[Replica, Mapping[int, Proof]]
-"""The evidence that local replicas differ from others, by replica and by the other broker's id."""
+"""The proof that local replicas have different records than other brokers. It is keyed by local replica, and then by
+the other broker's id.
+"""
 
 CHECKS_AT_ONCE: Final = 20
-"""The maximum number of differences checked in one round. A check reads up to three batches on each replica."""
+"""The most known differences between replicas that one call of `check_some` checks. A check reads up to three batches
+on each replica.
+"""
 SEARCH_BYTES: Final = 32 << 20
-"""About how many bytes are compared with each broker in one round of `search_some`, before progress is stored."""
+"""About how many bytes one call of `search_some` compares with each broker, before it saves its progress."""
 REPORT_VALID_S: Final = 60.0
 """How long another broker's report of a difference stays valid. The brokers involved repeat it with each check."""
 
@@ -62,14 +66,16 @@ class Differences:
         self._pace = pace
         self._own_id = manager.fetchers.settings.broker_id
         self._suspects: dict[Replica, int] = {}
-        """The offsets at which another broker or a repair has seen a difference."""
+        """For each replica, an offset at which another broker or a repair has seen differing records. This broker has
+        yet to confirm it.
+        """
         self._reports: dict[Replica, _Report] = {}
-        """The differences that other brokers report at offsets which this replica has only in tiered storage.
-
-        This broker cannot compare those offsets itself, but the rest of its log matches one of the differing replicas.
+        """The differences that other brokers have reported, at offsets that this replica has only in tiered storage.
+        This broker cannot compare those offsets itself. But it is affected, because its later records match only one of
+        the differing replicas.
         """
         self._checked_epochs: dict[str, int] = {}
-        """The partition epoch at each difference's last check."""
+        """The partition epoch at the time when each difference was last checked, by partition name."""
         self._searched_s: dict[str, float] = {}
         """When `search_some` last worked on each difference, by partition name."""
         self._lock = asyncio.Lock()
@@ -109,8 +115,10 @@ class Differences:
                 self._reports[replica] = _Report(offset, self._manager.clock.monotonic() + REPORT_VALID_S)
 
     def mark_removed_records(self, queries: Sequence[Query], results: Sequence[Result]) -> list[Result]:
-        """Returns `results`, with `RemovedRecord` as the answer to each query about a known difference whose local
-        record has since been removed.
+        """Returns `results`, with some entries replaced by `RemovedRecord`.
+
+        An entry is replaced if its query asks about the offset of a known difference, and retention or compaction has
+        since removed the local record there.
         """
         find = self._manager.find_by_id
         return [
@@ -121,8 +129,10 @@ class Differences:
         ]
 
     async def note_copy(self, topic_id: Uuid, partition: int) -> None:
-        """Records that a copy of the leader's log has replaced this replica. Its difference ends once the rest of the
-        log has been compared.
+        """Records that this replica's log has been replaced with a copy of the leader's.
+
+        The partition's known difference counts as resolved only after the rest of the log has been compared with the
+        other replicas.
         """
         async with self._lock:
             replica = self._manager.find_by_id(topic_id, partition)
@@ -144,7 +154,8 @@ class Differences:
     async def add(self, proofs: Proofs) -> None:
         """Stores newly proven differences, and asks the remaining replicas for their records at those offsets.
 
-        A partition that already has a difference keeps it, because it may involve a broker that is unreachable now.
+        If a partition already has a stored difference, the new one does not replace it, because the old one may involve
+        a broker that is unreachable now.
         """
         if not proofs:
             return
@@ -197,7 +208,9 @@ class Differences:
         return -1 if replica is None else replica.state.partition_epoch
 
     def _is_replica_gone(self, known: Difference) -> bool:
-        """Whether this broker has deleted its replica. One that is offline, or not loaded yet, still counts."""
+        """Whether this broker has deleted the replica to which the difference belongs. A replica that is offline or not
+        loaded yet is not deleted.
+        """
         manager, name = self._manager, TopicPartition(known.topic, known.partition)
         if manager.find(*name) is not None:
             return True  # The topic was created again.
@@ -215,8 +228,10 @@ class Differences:
         return self._new(replica, first.offset, {self._own_id: first.own_hash, **others})
 
     async def _check(self, due: Mapping[Replica, Difference]) -> None:
-        """Reads the record at each difference's offset from all replicas, and updates or begins to end the
-        difference.
+        """Reads the record at each difference's offset from all replicas, and updates the stored hashes.
+
+        If the records no longer differ, it starts the comparison of the rest of the log, after which the difference is
+        resolved.
         """
         if not due:
             return
@@ -263,8 +278,8 @@ class Differences:
         self._set(replace(known, search_end=replica.log.log_end_offset, search_offsets=offsets))
 
     async def search_some(self) -> None:
-        """Continues comparing the logs whose known difference has disappeared, to find any later one. Call this
-        periodically.
+        """Continues to compare the logs whose records no longer differ at the stored offset, in case they also differ
+        at a later one. Call this periodically.
         """
         ending = {
             replica: each
@@ -326,9 +341,10 @@ class Differences:
 
 
 def _find_rest(replica: Replica, ending: Difference, broker_id: int) -> range:
-    """Returns the offsets that must still be compared with a broker before the difference `ending` counts as resolved.
+    """Returns the offsets that must still be compared with another broker, before a difference counts as resolved.
 
-    The range is empty if the broker got its replica after that comparison began.
+    `ending` is a difference whose records now match at the stored offset. The range is empty if the broker got its
+    replica after the comparison of the remaining offsets began.
     """
     if ending.search_end is None or broker_id not in ending.search_offsets:
         return range(0)

@@ -76,7 +76,7 @@ class Exchange:
         return results
 
     async def run(self, searches: Mapping[Replica, Search], pace: Pace) -> None:
-        """Runs the searches to their ends."""
+        """Runs each replica's search for a differing record until it is finished. `pace` limits the read rate."""
         while True:
             reads = [(replica, each, read) for replica, each in searches.items() if (read := each.next_read)]
             if not reads:
@@ -94,9 +94,10 @@ class Exchange:
             await pace(sum(map(estimate_read_bytes, owns)))
 
     async def _read_same_ranges(self, queries: Sequence[Query], others: Sequence[Result]) -> list[Result]:
-        """Reads from the local replicas the same ranges that the other broker has read, in the same leader epoch.
+        """Reads the same offset ranges from the local replicas that the other broker has read for `others`, and returns
+        one result for each query.
 
-        For a query that the other broker could not answer with data, the other broker's result is returned unchanged.
+        If the other broker has returned no data for a query, nothing is read, and its result is passed on unchanged.
         """
         wanted = {
             number: replace(query, end_offset=other.end_offset)

@@ -1,7 +1,7 @@
-"""The call with which a broker asks for digests and record hashes, in the private API (`backup_api.py`).
+"""The messages with which one broker asks another for digests and record hashes, in the private API (`backup_api.py`).
 
-Brokers of different releases exchange it during an upgrade, so fields may only be added, last and with defaults. That
-also holds for the results from `storage/damage/`, whose hashes must never change.
+Brokers of different releases exchange them during an upgrade. So new fields may only be added at the end, and need
+defaults. That also holds for the results from `storage/damage/`, whose hashes must never change.
 """
 
 from __future__ import annotations
@@ -44,13 +44,14 @@ class CompareReplicas(msgspec.Struct, frozen=True, tag=True, omit_defaults=True)
     max_age_s: float = 0.0
     """The maximum age of the scrubber's digests that the caller accepts."""
     scrub_rate: int | None = None
-    """The rate of the caller's scrub, if a user requested it. A broker that is scrubbing at the same rate answers
-    `TryLater` until it has the digests.
+    """The byte rate of the caller's scrub if a user requested that scrub, and otherwise None. A broker that is
+    scrubbing at the same rate assumes that the same command started both. It answers `TryLater` until its digests are
+    ready.
     """
 
 
 class Omission(StrEnum):
-    """Why offsets were not compared. Users read these texts, after the other broker's id."""
+    """The reasons why some offsets could not be compared. Each value is shown to users, as "broker N: VALUE"."""
 
     UNSUPPORTED = "it is Apache Kafka or an older release"
     UNREACHABLE = "it does not respond"
@@ -67,8 +68,8 @@ TEMPORARY_OMISSIONS: Final = frozenset({Omission.UNREACHABLE, Omission.NOT_IN_SY
 
 
 class NotInSync(msgspec.Struct, frozen=True, array_like=True, tag="not in sync", gc=False):
-    """The result for a replica that cannot be compared: it is absent, in another leader epoch, or may still
-    truncate.
+    """The result of a query if the replica cannot be compared: it does not exist, is in another leader epoch, or may
+    still be truncated.
     """
 
 
@@ -90,8 +91,8 @@ class Bounds(msgspec.Struct, frozen=True, array_like=True, tag="bounds", gc=Fals
 
 
 class RemovedRecord(msgspec.Struct, frozen=True, array_like=True, tag="removed", gc=False):
-    """The result for an offset at which the replica differed, but whose record retention or compaction has since
-    removed.
+    """The result of a query about an offset at which the replica is known to have differed, if retention or compaction
+    has since removed that record.
     """
 
 

@@ -1,6 +1,7 @@
 """Reads this broker's replicas for a comparison, and keeps the digests of the scrubber's last pass.
 
-The digests are only in memory, and about 8 bytes for each range. Stale ones can cause a needless read, but no alarm.
+The digests are kept only in memory, and take about 8 bytes for each offset range. A stale digest can cause a needless
+read, but never a false report.
 """
 
 from __future__ import annotations
@@ -29,8 +30,8 @@ from storage.damage.range_reader import RangeDigest, RangeRecords, read_digest, 
 from storage.log import Log
 
 RANGE_BYTES: Final = 4 << 20
-"""The most bytes of a range that a broker reads for one query. The caller reads up to four times as much of its own
-log, so that it can reach the same offset.
+"""The most bytes that a broker reads to answer one query. The asking broker may read four times as much of its own log,
+so that it can reach the same end offset.
 """
 CALL_BYTES: Final = 16 << 20
 """The most bytes read for one call. The remaining queries get `TryLater`."""
@@ -60,7 +61,9 @@ class _DiskRead(NamedTuple):
 
 
 class RunningPass(NamedTuple):
-    """A scrub that a user has requested: its rate, and a function that tells whether it has yet to read a partition."""
+    """A running scrub that a user has requested. It has the scrub's byte rate, and a function that tells whether the
+    scrub has yet to read a given partition.
+    """
 
     rate: int
     will_read: Callable[[TopicPartition], bool]

@@ -39,9 +39,9 @@ def find_comparable_end(replica: ReplicaFacts, leader_epoch: int, committed_end:
     """Returns the offset up to which the replica must have the same records as the leader of `leader_epoch`. Returns
     None if the replica may legitimately differ from that leader.
 
-    The replica's high watermark is not sufficient evidence, since an unclean election or a data loss replaces committed
-    records. A follower also learns the high watermark late. So if the leader has accepted the replica's log, the
-    caller's `committed_end` is used where it is higher.
+    The replica's high watermark alone proves nothing, because an unclean election or a data loss replaces committed
+    records. So the replica must be in the ISR, or the leader must have accepted its log. In the second case, the
+    caller's `committed_end` is used if it is higher than the replica's high watermark, which a follower learns late.
     """
     if replica.leader_epoch != leader_epoch:
         return None
@@ -56,7 +56,7 @@ def compare_digests(
     """Compares two replicas' digests over `offsets`, and returns which ranges are equal, different or not comparable.
     Only ranges whose boundaries both sets of digests share can be compared.
 
-    `offsets` must lie within `own`. `sizes` has the bytes of each range of `own`.
+    `own` must cover all of `offsets`. `sizes` has the size in bytes of each range in `own`.
     """
     here, there = DigestLookup(own), DigestLookup(other or LogDigests(0, 0, 0, b""))
     shared = {each for each in here.numbers.keys() & there.numbers.keys() if offsets.start <= each <= offsets.stop}
@@ -76,7 +76,10 @@ def compare_digests(
 
 
 def find_proof(own: Sequence[RecordHash], other: Sequence[RecordHash]) -> Proof | None:
-    """Returns the first offset at which both replicas certainly have a record, and the two differ."""
+    """Returns the first offset at which the two replicas have different records, or None.
+
+    Only records whose offset is known to be correct (`is_certain`) are compared.
+    """
     others = {each.offset: each.hash for each in other if each.is_certain}
     for record in own:
         if record.is_certain and others.get(record.offset, record.hash) != record.hash:
@@ -87,11 +90,12 @@ def find_proof(own: Sequence[RecordHash], other: Sequence[RecordHash]) -> Proof 
 def update_hashes(
     known: Mapping[int, int], replicas: Collection[int], offset: int, results: Mapping[int, Result]
 ) -> dict[int, int]:
-    """Returns the hash of each broker's record at the offset of a difference, updated with the results of a check.
+    """Returns each broker's record hash at the offset where replicas differ, by broker id. It is `known`, updated with
+    the new `results`.
 
-    A broker's hash is replaced if it returns another record. It is dropped if the broker has no record there, or is no
-    longer in `replicas`. But a record that retention or compaction has removed keeps its hash, until the record is
-    removed on all brokers.
+    A broker's hash is replaced if the broker now returns another record. It is dropped if the broker has no record
+    there, or is no longer in `replicas`. The exception is a record that retention or compaction has removed: its hash
+    is kept until the record is removed on all brokers.
     """
     hashes = dict(known)
     for broker_id, result in results.items():
@@ -106,10 +110,11 @@ def update_hashes(
 
 
 def mark_removed(result: Result, offset: int, own_difference: int | None) -> Result:
-    """Returns `RemovedRecord` in place of `result` if the replica has lost the record at which it is known to differ.
+    """Returns `RemovedRecord` if `result` shows that the replica no longer has the record that was known to differ.
+    Otherwise returns `result`.
 
-    `own_difference` is the offset of the difference that the replica's broker has stored. Without that stored offset, a
-    removed record would look the same as a record that a freshly copied log never had.
+    `own_difference` is the offset of the difference that the replica's broker has stored. Only that offset is treated
+    this way. At any other offset, a removed record looks the same as one that a freshly copied log never had.
     """
     is_truncated = isinstance(result, Bounds) and offset >= result.log_end_offset
     is_removed = offset == own_difference and _lacks_offset(result, offset) and not is_truncated

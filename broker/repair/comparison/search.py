@@ -15,8 +15,8 @@ from storage.damage.range_reader import RangeDigest, RangeRecords, UnreadableRan
 
 SMALL_RANGE_BYTES: Final = 16 << 10
 MISMATCHES_MAX: Final = 512
-"""The number of mismatches without a differing record after which a search gives up. Replicas that were compacted
-differently mismatch everywhere, which proves nothing.
+"""The number of digest mismatches after which a search gives up, if none of them has led to a differing record.
+Replicas that were compacted differently have mismatches everywhere, which prove nothing.
 """
 FIRST_STEP_BACK: Final = 64
 
@@ -31,8 +31,8 @@ class Search:
     def __init__(self, ranges: Iterable[range], *, goes_back: bool = False, max_bytes: int | None = None) -> None:
         """Creates a search for a differing record in the offset ranges.
 
-        With `goes_back`, the search continues backwards from a difference for as long as the records differ. The search
-        stops early once `max_bytes` of batches have been found equal.
+        With `goes_back`, finding a differing record makes the search continue backwards, to find where the difference
+        begins. The search stops early once `max_bytes` of batches have been found equal.
         """
         ordered = sorted(ranges, key=lambda each: each.start, reverse=True)
         self._reads = [Read(QueryKind.DIGEST, each.start, each.stop) for each in ordered if each]
@@ -44,15 +44,18 @@ class Search:
         self.omissions: set[Omission] = set()
         self.proof: Proof | None = None
         self._resume_offset: int | None = None
-        """Where a later search has to continue, if this one has ended at `max_bytes` or for a temporary reason."""
+        """The offset at which a later search must continue, if this one has stopped early because of `max_bytes` or a
+        temporary failure. Otherwise None.
+        """
 
     @property
     def next_read(self) -> Read | None:
         return self._reads[-1] if self._reads else None
 
     def find_next_offset(self, wanted: range, searched_end: int) -> int | None:
-        """Returns the offset in `wanted` at which a later search must continue, or None if nothing is left.
-        `searched_end` is the end of the range that this search was given.
+        """Returns the offset at which a later search must continue, or None if all of `wanted` has been compared.
+
+        `wanted` is the whole range to compare. This search was given only the part up to `searched_end`.
         """
         if self.proof is not None:
             return self.proof.offset

@@ -1,5 +1,6 @@
-"""Runs the comparison of replicas: answers other brokers, compares followers that return, and rechecks known
-differences.
+"""Runs the comparison of replicas.
+
+It answers other brokers' queries, compares followers that have rejoined their leader, and rechecks known differences.
 """
 
 from __future__ import annotations
@@ -113,8 +114,9 @@ class ComparisonService:
         self._retry_s = clock.monotonic() + delay_s
 
     def _choose_peer(self, replica: Replica) -> int | None:
-        """Returns the broker to compare a returned replica with: its leader, or an in-sync follower if it now leads
-        itself. Returns None if there is none.
+        """Returns the broker with which to compare a replica that has rejoined its partition, or None if there is none.
+
+        That is the leader or, if this replica has become the leader, an in-sync follower.
         """
         state, own_id = replica.state, self._manager.fetchers.settings.broker_id
         if state.is_leader:
@@ -124,8 +126,10 @@ class ComparisonService:
         return state.leader_id if state.leader_id >= 0 else None
 
     async def _compare_last_batches(self, broker_id: int, replicas: Sequence[Replica]) -> bool:
-        """Compares each replica's last batch from before its return with a broker's. Returns False if some must be
-        retried.
+        """Compares the last batch that each replica had before it rejoined its leader with the same offsets on another
+        broker.
+
+        Returns False if some comparisons must be retried.
         """
         returned = self._manager.fetchers.returned_followers
         is_complete = True
