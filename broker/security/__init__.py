@@ -10,8 +10,8 @@ connections. SCRAM users and delegation tokens are metadata, so authentication r
 Kerberos use a thread. `credentials/` authenticates outgoing connections.
 
 `denials.py` selects the denials that can keep an application from working, and `broker/environment/refusals.py` detects
-when they repeat. `broker/node/refusal_monitor.py` drops those whose cause is fixed, and `admin/diagnosis/grants.py`
-builds the ACL commands that would fix the rest.
+when they repeat. `broker/node/refusal_monitor.py` drops the denials whose cause has been fixed, and
+`admin/diagnosis/grants.py` builds the ACL commands that would fix the remaining ones.
 
 A broker's handler writes to the audit log with `log_changes` of `audit.py`; `broker/controller/audited_changes.py` does
 so for controller requests. When access is revoked, `broker/network/server/revocation.py` closes connections,

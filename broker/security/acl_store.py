@@ -39,7 +39,9 @@ V = TypeVar("V")
 
 
 ACLS_A_NAME: Final = 30
-"""How many ACLs can be scanned in the time that it takes to look up one resource name."""
+"""The number of ACLs that can be scanned in the time of one lookup by resource name. It decides which of the two
+methods is faster.
+"""
 
 
 class Patterns:
@@ -98,7 +100,7 @@ class _ResourceAcls:
         self.literal: dict[str, Rules] = {}
         self.prefixed: dict[str, Rules] = {}
         self.lengths: Counter[int] = Counter()
-        """The number of prefixes of each length."""
+        """The number of prefixed patterns of each length, so that a lookup tries only the prefix lengths that exist."""
         self._longest_first: list[int] = []
         self.by_principal: dict[str, dict[Acl, None]] = {}
 
@@ -138,13 +140,14 @@ class AclStore:
         self._count = 0
         self._networks = Networks()
         self._own: set[int] | None = None
-        """The `id`s of the inner mappings that this store does not share with another, and may change in place. None
-        means that it shares none.
+        """For copy-on-write: the `id()` of each inner dictionary that this store has already copied, and so may change
+        in place. None if this store shares no dictionaries with another.
         """
 
     def copy(self) -> AclStore:
-        """Returns a copy-on-write copy, at a cost proportional to the number of names. Changes to the copy do not
-        affect this store until `settle` is called on the copy.
+        """Returns a copy-on-write copy of the store, at a cost proportional to the number of resource names.
+
+        Changes to the copy do not affect this store. Call `settle` on the copy once this store is no longer used.
         """
         copied = type(self)()
         copied._kinds = {resource_type: kind.copy() for resource_type, kind in self._kinds.items()}
@@ -158,7 +161,9 @@ class AclStore:
         self._own = None
 
     def _to_change(self, mappings: dict[str, dict[K, V]], name: str) -> dict[K, V]:
-        """Returns a name's mapping, after copying it if it is shared."""
+        """Returns `mappings[name]` so that it can be changed. It is created if missing, and copied first if another
+        store shares it.
+        """
         mapping = mappings.get(name)
         if mapping is None:
             mapping = mappings[name] = {}
@@ -217,7 +222,9 @@ class AclStore:
         return address, WILDCARD, *self._networks.with_address(address)
 
     def verdict(self, principal: str, host: str, operation: Operation, resource_type: int, name: str) -> AclDecision:
-        """Returns the ACL that allows or denies the operation."""
+        """Decides whether the ACLs allow the operation. Returns the deciding ACL, if any, and whether the resource has
+        ACLs at all.
+        """
         kind = self._kinds.get(resource_type)
         if kind is None:
             return _NOTHING
@@ -272,7 +279,9 @@ class AclStore:
         return refused
 
     def allows_all(self, principal: str, host: str, operation: Operation, resource_type: int) -> bool:
-        """Whether an ACL for the wildcard allows the operation, and none denies it for any name."""
+        """Whether the operation is allowed on every resource of the type: a wildcard ACL allows it, and no ACL denies
+        it for any name.
+        """
         kind, hosts = self._kinds.get(resource_type, _ResourceAcls()), self._hosts(host)
         acls = [acl for each in (principal, EVERYONE) for acl in kind.by_principal.get(each, ()) if acl.host in hosts]
         allowed = patterns_of(acls, _ALLOWED_BY.get(operation) or (operation, Operation.ALL), Permission.ALLOW)

@@ -40,7 +40,9 @@ UNLOGGED_MAX: Final = 50_000
 """The maximum number of denials waiting to be logged."""
 
 ANY_NAME: Final = "hardcode"
-"""The name that Kafka uses to check whether an operation is allowed on any resource of a type."""
+"""The placeholder resource name that Kafka uses when it checks whether an operation is allowed on at least one resource
+of a type.
+"""
 DenialListener = Callable[[Origin, Operation, ResourceType, str], None]
 
 _NONE_REFUSED: Final[frozenset[str]] = frozenset()
@@ -115,10 +117,11 @@ class Authorizer:
         names: Iterable[str],
         resource: ResourceType = ResourceType.TOPIC,
     ) -> bool:
-        """Whether the operation is allowed on all names: a check for the fast paths that logs and counts nothing.
+        """Whether the operation is allowed on all the named resources. This check is for the fast paths, and logs and
+        counts nothing.
 
-        A caller that acts on the result must call `relied_on`. The result is always False while debug logging is on, so
-        that the general path logs the grant.
+        A caller that acts on the result must call `relied_on`, which updates the metrics. The result is always False
+        while debug logging is on, so that the general path runs and logs the grant.
         """
         if audit_logger.isEnabledFor(logging.DEBUG):
             return False
@@ -231,8 +234,10 @@ class Authorizer:
     def _log_denials(
         self, origin: Origin, operation: Operation, resource: ResourceType, refused: Mapping[str, int]
     ) -> None:
-        """Logs many denials with their reference counts, a few per loop iteration. If too many pile up, only their
-        number is logged."""
+        """Logs many denials, a few per event loop iteration. If too many pile up, only their number is logged.
+
+        `refused` maps each resource name to the number of times that the request names it.
+        """
         if self._unwritten + len(refused) > UNLOGGED_MAX:
             requested = f"{origin.principal} is Denied operation = {operation.name} from host = {origin.client_host}"
             audit_logger.info("Principal = %s on %d resources of type %s", requested, len(refused), resource.name)

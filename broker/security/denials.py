@@ -1,7 +1,7 @@
 """Decides which denials can keep an application from working. Pure.
 
-Clients and tools are routinely denied what they do not need: the cluster's description, other users' groups, the
-entries of a list. So only the requests of producing and consuming count.
+Clients and tools are routinely denied things that they can do without, such as describing the cluster or other users'
+groups. So only denials of the requests for producing and consuming count.
 """
 
 from __future__ import annotations
@@ -64,7 +64,9 @@ def is_relevant(api_key: int, operation: Operation, resource: ResourceType, name
 
 
 def is_optional(api_key: int, operation: Operation) -> bool:
-    """Whether most clients work despite this denial. They only try to read a topic's settings or to auto-create it,
-    although some frameworks depend on that.
+    """Whether most clients keep working after this denial.
+
+    That is so for reading a topic's configuration and for auto-creating a topic, although some frameworks depend on
+    these.
     """
     return operation is Operation.DESCRIBE_CONFIGS or (api_key == apis.METADATA and operation is Operation.CREATE)

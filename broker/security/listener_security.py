@@ -48,9 +48,10 @@ class ListenerSecurity:
         sasl: SaslConfig | None = None,
         now_ms: Callable[[], int] | None = None,
     ) -> None:
-        """Sets up a listener's security, and loads its keys and certificates. `protocol` is the security protocol, and
-        `sasl` is required if that uses SASL. `now_ms` selects among the keys of a store, and defaults to the system
-        clock. Raises CredentialsError.
+        """Sets up a listener's security, and loads its keys and certificates. Raises CredentialsError.
+
+        `protocol` is the security protocol; if it uses SASL, `sasl` is required. `now_ms` returns the current time,
+        which is used to choose among several keys in a key store. It defaults to the system clock.
         """
         self.protocol = protocol
         self._sasl = sasl

@@ -75,7 +75,7 @@ class LoginFailedError(Exception):
 
 class Login:
     refused_mechanism = ""
-    """The mechanism that the client has asked for, if the listener lacks it."""
+    """The SASL mechanism that the client asked for, if it is not enabled on this listener. Otherwise empty."""
 
     def __init__(
         self,
@@ -104,12 +104,18 @@ class Login:
 
     @property
     def refusal(self) -> str | None:
-        """Why the client's bearer token was rejected, or None. Some clients (aiokafka) ignore that error response."""
+        """Why the client's OAUTHBEARER token was rejected, or None.
+
+        The reason is kept here because some clients, such as aiokafka, ignore the error response.
+        """
         refused = self._server.refused if isinstance(self._server, BearerServer) else None
         return None if refused is None else str(refused)
 
     def find_existing_user(self, scram_users: Container[tuple[int, str]]) -> str | None:
-        """Returns the user name of a failed login if that user exists, even if only for the other SCRAM mechanism."""
+        """Returns the user name from a failed login if that user exists, and otherwise None.
+
+        A SCRAM user counts as existing if it has a credential for either SCRAM mechanism.
+        """
         server = self._server
         if isinstance(server, ScramServer) and (name := server.refused_user):
             return name if any((each.type, name) in scram_users for each in MECHANISMS.values()) else None

@@ -67,7 +67,9 @@ _OTHER_ID: Final = "Authentication failed: Client requested an authorization id 
 
 class PlainServer:
     refused_user: str | None = None
-    """The user's name if it exists but the password was wrong; otherwise None."""
+    """The user name of a login that failed because of a wrong password. None if the login has not failed, or if the
+    user does not exist.
+    """
 
     def __init__(self, passwords: Mapping[str, str]) -> None:
         self._passwords = passwords
@@ -95,11 +97,12 @@ class PlainServer:
 
 
 def as_java_reads(text: str) -> str:
-    """Returns a name or password as Java reads it from a UTF-8 properties file, which it decodes as ISO-8859-1.
+    """Returns a name or password in the garbled form that Java produces when it reads a UTF-8 properties file as
+    ISO-8859-1.
 
     Java clients authenticate with that garbled form, and other clients with the original. Accepting both is safe,
-    because anyone who knows one form can compute the other. The principal keeps the form that the client sent, as in
-    ACLs from Kafka.
+    because anyone who knows one form can compute the other. The principal keeps the form that the client sent, so that
+    it matches ACLs created with Kafka.
     """
     return _bytes(text).decode("latin-1")
 
@@ -120,7 +123,8 @@ def _bytes(text: str) -> bytes:
 class ScramSecret(NamedTuple):
     """The stored credential of a user or a delegation token.
 
-    `identity` is None for an unknown name: the exchange continues and fails at the end.
+    For an unknown name, `identity` is None and the credential is a decoy. The exchange then fails only at its end,
+    which hides whether the name exists.
     """
 
     identity: Identity | None

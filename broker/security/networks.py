@@ -12,7 +12,7 @@ from protocol.java_address import parse_network
 
 
 class Networks:
-    """The networks in ACLs, each with its number of ACLs."""
+    """The CIDR ranges that ACLs use as their host, with the number of ACLs for each."""
 
     __slots__ = ("_counts",)
 

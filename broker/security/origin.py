@@ -25,7 +25,7 @@ class Origin(NamedTuple):
 
     @property
     def is_own(self) -> bool:
-        """Whether the request comes from this process. No listener has an empty name."""
+        """Whether the request comes from this process itself, which an empty listener name indicates."""
         return not self.listener_name
 
     @property

@@ -1,8 +1,8 @@
 """The ACLs that an API requires: the types for the table in `broker.api.api`, and the request-level check.
 
-`whole` is checked in order before the handler runs, and one denial fails the whole request. `each` lists the handler's
-own checks of topics, groups and other items, which have their own errors. A test verifies that handlers check nothing
-else.
+The ACLs in `RequiredAcls.whole` are checked in order before the handler runs, and one denial fails the whole request.
+`RequiredAcls.each` lists the ACLs that the handler itself checks for each topic, group or other item. A denial there
+fails only that item. A test verifies that handlers check nothing else.
 
 Brokers themselves need `cluster-action` for requests to each other, and `create` for the internal topics. They need
 `describe` to look up offsets, both for a replica that is behind the leader's log start and for computing the lag of
@@ -38,7 +38,9 @@ class RequiredAcl(NamedTuple):
     operation: Operation
     resource: ResourceType
     field: str = ""
-    """The field of the request that names the resource. The cluster has no name in requests."""
+    """The name of the request field that holds the resource's name. Empty for the cluster, which requests do not
+    name.
+    """
     instead: Operation | None = None
     """An alternative operation that is also sufficient."""
 

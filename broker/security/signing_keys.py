@@ -113,7 +113,10 @@ class SigningKeys:
         return self._keys is not None
 
     def outdated(self) -> asyncio.Future[None] | None:
-        """Returns the refresh that a token must wait for; None if it can be checked now."""
+        """Starts a refresh if the keys are stale and the policy forbids using stale keys.
+
+        Returns the future that a token must wait for, or None if the token can be checked now.
+        """
         is_old = self._refreshing.is_awaited and self.is_known and self._monotonic() >= self._next_s
         return self._refresh() if is_old else None
 

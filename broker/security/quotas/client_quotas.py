@@ -50,20 +50,22 @@ class Limits:
         user and client id > user and any client id > user > any user and client id > any user and any client id
         > any user > client id > any client id
 
-    A quota that names a client id, or any, applies to each client id separately; a user-only quota is shared by all
-    clients of the user. Counterpart: ClientQuotaManager.DefaultQuotaCallback.
+    "Any" stands for the default entity. A quota with a client id, including the default client id, applies to each
+    client id separately. A quota with only a user is shared by all clients of that user. Counterpart:
+    ClientQuotaManager.DefaultQuotaCallback.
     """
 
     def __init__(self, key: str) -> None:
         self._key = key
         self._limits: dict[_Key, float] = {}
         self._levels: Counter[tuple[bool, bool]] = Counter()
-        """The number of limits by user, by client id, and by both."""
+        """The number of configured limits of each kind. The key is (the limit has a user, the limit has a client
+        id).
+        """
         self._others_by_user, self._others_by_client_id = False, True
-        """Whether the usage of clients without a limit is grouped by user, and whether by client id.
-
-        If all configured limits are of one kind, such as per user, the same grouping is used. Otherwise usage is
-        grouped by client id.
+        """How the usage of clients without a limit is grouped in the metrics: by user, by client id, or by both. If all
+        configured limits are of one kind, such as per user, that grouping is used. Otherwise usage is grouped by client
+        id.
         """
 
     def change(self, entity: QuotaEntity, quotas: Mapping[str, float]) -> None:
@@ -110,7 +112,7 @@ class Usage:
         self.bucket: TokenBucket | None = None
         self.limit: float | None = None
         self.throttled: Average | None = None
-        """The throttle times, if there were any."""
+        """The average of the client's throttle times, or None if it was never throttled."""
         self.used_ms = 0
 
 
@@ -235,8 +237,10 @@ class MutationQuota(Quota):
     """The controller mutation quota, a token bucket (KIP-599)."""
 
     def charge(self, user: str, client_id: str, *, is_strict: bool) -> Charge:
-        """Returns the charge for one request. Once the quota is exhausted, the request is rejected with `is_strict`,
-        and otherwise throttled."""
+        """Returns the object with which one request is charged to the quota.
+
+        If the quota is exhausted, the request is rejected if `is_strict` is set, and otherwise only throttled.
+        """
         return _MutationCharge(self, user, client_id, is_strict=is_strict) if self.is_active else NO_CHARGE
 
     def tokens_of(self, usage: Usage, now_ms: int) -> TokenBucket:

@@ -29,7 +29,8 @@ class Windows(NamedTuple):
 class Rate(WindowedSum):
     """Measures usage per second over the recent sample windows.
 
-    All windows but the last count as fully elapsed, so a new client may use their allowance in one burst.
+    The rate is always computed over at least all windows but one, even for a new client. So a new client may use the
+    quota for that whole time in one burst.
     """
 
     __slots__ = ("_windows",)
@@ -59,9 +60,10 @@ class Rate(WindowedSum):
 
 
 class TokenBucket:
-    """The remaining quota, which accumulates for up to the length of all windows.
+    """A token bucket that holds a client's unused quota. Unused quota accumulates for at most the length of all sample
+    windows.
 
-    One use may overdraw it; nothing more is granted until the balance recovers.
+    One request may overdraw the bucket. Nothing more is then granted until the balance has recovered.
     """
 
     __slots__ = ("_changed_ms", "_tokens", "_windows")
