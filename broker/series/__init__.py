@@ -1,7 +1,8 @@
-"""Keeps a few time series of a broker for the console: a day by the minute, and a week by the quarter of an hour.
+"""Keeps a few time series of a broker for the console: one day at a resolution of a minute, and one week at a
+resolution of 15 minutes.
 
-Each broker records only its own share, from counters and samples that exist anyway, and `admin/series.py` combines the
-shares. Reads are served from memory, and nothing waits for the file. Apache Kafka has no counterpart.
+Each broker records only its own values, from counters and samples that exist anyway. `admin/series.py` combines the
+values of all brokers. Reads are served from memory, and nothing waits for the file. Apache Kafka has no counterpart.
 
 Start with `recorder.py`, which takes the samples. `period_values.py` defines what is stored.
 """

@@ -18,18 +18,16 @@ from protocol.extensions.series_call import GROUPS_MAX, POINTS_KEPT, TOPICS_MAX
 
 STARTS_MAX: Final = 200
 NAMES_PER_ROW: Final = 2
-"""How many names are remembered for each row that a table can have.
-
-The spare names are for deleted topics and groups. A row without a name counts towards the `OTHERS` row.
+"""How many topic or group names are remembered, as a multiple of the number of series that a period can have. The spare
+names are for deleted topics and groups. A series whose name has been forgotten counts towards the `OTHERS` row.
 """
 TOPICS_PER_GROUP_MAX: Final = 64
 TIMING_TOLERANCE: Final = 0.1
 """The fraction of the sampling interval by which a sample may be early or late."""
 
 Names: TypeAlias = Mapping[str, frozenset[str] | None]
-"""Maps each topic or group name to the additional topics on which a user needs Describe permission to see its series.
-
-None means that the permission is needed on all topics.
+"""Maps each topic or group name to the topics that a user must also be allowed to describe in order to see its series.
+For a group, these are the topics that it reads. None means all topics.
 """
 
 
@@ -40,13 +38,14 @@ class Catalog(msgspec.Struct, frozen=True, array_like=True, tag=2):
     intact_since_ms: int = 0
     """The time of the last broker start that found the series file missing or damaged."""
     former_topics: Mapping[str, Mapping[str, int]] = {}
-    """For each group, the topics that it no longer reads, each with the last minute whose lag may include it.
-
-    Catalogs written by 0.7.0 lack this field.
+    """For each group, the topics that it used to read. Each topic maps to the last minute in which it may have counted
+    towards the group's lag. Catalogs written by 0.7.0 lack this field.
     """
 
     def merge(self, later: Catalog, last_minute: int) -> Catalog:
-        """Returns this catalog combined with a later one. `last_minute` is the newest minute that this one covers."""
+        """Returns the combination of this catalog and a `later` one. `last_minute` is the last minute that this, the
+        earlier catalog, covers.
+        """
         groups = _merge_names(self.groups, later.groups, NAMES_PER_ROW * GROUPS_MAX)
         former_topics = dict(self.former_topics)
         for name, topics in later.groups.items():

@@ -17,17 +17,20 @@ import msgspec
 from protocol.extensions.series_call import GROUPS_MAX, TOPICS_MAX, NodeValues
 
 Row: TypeAlias = Sequence[float]
-"""The values of one topic or group: the fields of `TopicValues` or of `LagSample`."""
+"""The values of one topic or group in one period: the fields of `TopicValues` for a topic, or of `LagSample` for a
+group.
+"""
 ID_BYTES: Final = 8
 EMPTY_ROW: Final = (0, 0, 0, 0)
 OTHERS: Final = 0
-"""The id of the row that sums the topics or groups beyond the limit."""
+"""The id of the row that sums up all topics or groups that have no series of their own."""
 
 
 def hash_name(name: str) -> int:
     """Returns the row id for a topic or group name.
 
-    Periods store ids instead of names, so that long and short-lived names do not make them larger.
+    Periods store ids instead of names, so that their size does not depend on how long the names are or how often they
+    change.
     """
     return int.from_bytes(blake2b(name.encode(errors="surrogatepass"), digest_size=ID_BYTES).digest())
 
@@ -71,7 +74,9 @@ class PeriodValues(msgspec.Struct, frozen=True, kw_only=True, array_like=True, g
     counted_s: float
     """The seconds that this period's counters cover, measured on the monotonic clock."""
     sizes_minute: int | None
-    """The minute at whose end the sizes were measured."""
+    """The number of the minute at the end of which this period's topic sizes were measured, or None if they were not
+    measured.
+    """
     brokers: tuple[int, ...]
     topics: Table
     groups: Table
@@ -89,7 +94,7 @@ class TableRules(NamedTuple):
     add: Callable[[Row, Row], Row]
     """A function that combines two rows from the same period into one, such as for the `OTHERS` row."""
     append: Callable[[Row, Row], Row]
-    """Combines an earlier and a later row of the same name."""
+    """A function that combines the rows of one topic or group from an earlier and a later sample."""
 
 
 TOPIC_RULES: Final = TableRules(

@@ -48,10 +48,10 @@ class SeriesPersister:
     def _on_read(
         self, batches: Iterator[list[bytes]], earlier: SeriesHistory, future: asyncio.Future[list[bytes] | None]
     ) -> None:
-        """Restores the entries that the thread has read, and then reads on or finishes loading.
+        """Adds a batch of entries from the series file to `earlier`, and then reads the next batch or finishes loading.
 
-        Decoding happens on the event loop: objects in the thread's malloc arena would leave memory that later ones
-        cannot reuse.
+        The entries are decoded here, on the event loop. If the reading thread decoded them, they would be allocated in
+        its malloc arena, where the event loop could not reuse the memory later.
         """
         try:
             if (batch := future.result()) is not None:

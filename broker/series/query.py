@@ -19,7 +19,10 @@ MayDescribe: TypeAlias = Callable[[ResourceType, str | None], bool]
 
 
 class _RowFilter:
-    """Selects the rows that a query asks for and may see. Consecutive tables with the same rows reuse the result."""
+    """Selects the topics or groups that a query asks for, and that the caller is authorized to see.
+
+    The selection is reused for consecutive periods with the same topics or groups.
+    """
 
     def __init__(self, resource: ResourceType, name: str | None, may_describe: MayDescribe) -> None:
         self._resource = resource
@@ -30,8 +33,8 @@ class _RowFilter:
         self._index_by_id: dict[int, int] = {}
         self._applied: tuple[bytes, set[int]] | None = None
         self._withheld_until: dict[int, float] = {}
-        """For each group that reads or has read a topic which the caller may not describe: the last minute whose data
-        includes that topic.
+        """The groups whose data is hidden because it includes a topic that the caller may not describe. Maps each
+        group's row id to the last hidden minute, which is infinite if the group still reads that topic.
         """
         self.partly_withheld: set[str] = set()
         self.names: list[str] = []

@@ -1,7 +1,8 @@
-"""Takes a sample at each full minute of the wall clock, so that all brokers sample at once, and one at the stop.
+"""Takes a sample at each full minute of the wall clock, so that all brokers sample at the same time. A last sample is
+taken at shutdown.
 
 A sample belongs to the minute in which its counting began, even if a pause of the process or a step of the clock makes
-it late. The recorder uses timers instead of a task, because the stop must finish a sample without waiting.
+it late. The recorder uses timers instead of a task, because the sample at shutdown must be taken synchronously.
 """
 
 from __future__ import annotations

@@ -32,7 +32,7 @@ class _Leaderships:
 
     def __init__(self) -> None:
         self.flags: dict[str, bytes] = {}
-        """For each partition of a topic, whether the broker leads it."""
+        """For each topic name, one byte per partition: 1 if this broker leads the partition, and otherwise 0."""
         self.sizes: dict[str, float] = {}
 
 

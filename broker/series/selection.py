@@ -15,9 +15,8 @@ DECAY: Final = 0.998
 So a topic or group keeps its series for a while after it becomes idle.
 """
 REPLACEMENT_FACTOR: Final = 2
-"""How many times more active a topic or group must be to take the series of another.
-
-Otherwise similarly active ones would keep replacing each other, and all have gaps.
+"""How many times more active a topic or group must be than one that has a series, in order to take its place. Without
+this margin, two with similar activity would keep replacing each other, and both series would have gaps.
 """
 NAME_CHARACTERS_MAX: Final = 255
 

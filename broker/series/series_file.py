@@ -1,4 +1,5 @@
-"""The file that stores the time series: a journal of periods and catalogs, where the last version of each counts.
+"""The file that stores the time series: an append-only list of periods and catalogs. A later entry replaces an earlier
+version of the same item.
 
 Each entry has a length, a checksum and MessagePack. The file is disposable, so it is never synced, and reading ends at
 the first damaged entry. All methods block.
@@ -44,7 +45,9 @@ class SeriesFile:
         self._compact_size = 0
 
     def read_batches(self) -> Iterator[list[bytes]]:
-        """Yields the encoded entries in lists. On damage, raises OSError or ValueError after the readable ones."""
+        """Yields the file's encoded entries, several at a time. If the file is damaged, it yields the readable entries
+        and then raises OSError or ValueError.
+        """
         with suppress(FileNotFoundError), closing(self._files.open(self.path)) as file:
             position = len(self._header)
             if file.pread(position, 0) != self._header:
