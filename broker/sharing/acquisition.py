@@ -16,7 +16,7 @@ record that crashes its consumers does not cause its neighbours to be archived t
 KIP-932, KIP-1206.
 
 A delivery delay compares the newest timestamp of a batch with the leader's clock. A partition tracks up to 10,000
-ranges of records in different states, and then takes no new records until the oldest are finished.
+ranges of records in different states. At that limit, it delivers no new records until the oldest are finished.
 """
 
 from __future__ import annotations
@@ -30,8 +30,8 @@ from broker.sharing.runs import ACQUIRED, ARCHIVING, AVAILABLE, Run, Runs
 from broker.sharing.settings import ShareSettings
 
 RUNS_MAX: Final = 10_000
-"""The maximum number of tracked offset ranges in a partition that postpones records. It bounds the memory and the
-stored state, since finished and postponed records do not count against the lock limit.
+"""The most offset ranges that a share partition tracks if its group uses a redelivery backoff or a delivery delay. It
+bounds the memory and the stored state, which the limit on record locks does not do in such a group.
 """
 _BATCH: Final = attrgetter("batch")
 _THROTTLED_COUNT_MIN: Final = 2
@@ -73,7 +73,9 @@ class LogBatch(NamedTuple):
 
 
 def capacity_of(runs: Runs, settings: ShareSettings) -> int:
-    """Returns how many new records the limit on locks allows. It is negative once a batch has exceeded the limit."""
+    """Returns how many more records may be acquired before the limit on record locks is reached. The result is negative
+    if a whole batch has exceeded the limit.
+    """
     if not settings.postpones_records:
         return settings.max_record_locks - (runs.end_offset - runs.start_offset - runs.empty_count)
     counts = runs.counts
@@ -82,7 +84,7 @@ def capacity_of(runs: Runs, settings: ShareSettings) -> int:
 
 
 def next_offset(runs: Runs, settings: ShareSettings) -> int | None:
-    """Returns the first offset that can be acquired, or None at the limit on locks."""
+    """Returns the first offset that can be acquired, or None if the limit on record locks allows none."""
     for run in runs.available:
         if run.is_free:
             return run.first_offset
@@ -132,8 +134,9 @@ def acquire(
     now_s: float,
     now_ms: int,
 ) -> list[Run]:
-    """Locks records of the batches for a member, from `requested.first_offset` on, and returns their runs. `gaps` holds
-    the offsets in the batches that have no record to deliver.
+    """Locks records of the batches for a member, from `requested.first_offset` on. Returns the locked offset ranges.
+
+    `gaps` are the offsets in the batches that have no record to deliver.
     """
     if requested.last_offset >= runs.end_offset:
         _admit(runs, batches, params)
@@ -153,8 +156,9 @@ def acquire(
 
 
 def _postpone_young(runs: Runs, batches: Sequence[LogBatch], delay_ms: int, now_s: float, now_ms: int) -> None:
-    """Postpones the records of batches whose newest record is younger than `delay_ms`. Their age is checked again when
-    they are due, so a change of the clock is safe.
+    """Postpones the delivery of each batch whose newest record is younger than `delay_ms`.
+
+    The age is checked again when the batch is due, so a change of the clock cannot cause an early delivery.
     """
     for batch in batches:
         wait_ms = batch.max_timestamp + delay_ms - now_ms
@@ -164,7 +168,7 @@ def _postpone_young(runs: Runs, batches: Sequence[LogBatch], delay_ms: int, now_
 
 
 def _admit(runs: Runs, batches: Sequence[LogBatch], params: AcquireParams) -> None:
-    """Adds the batches' records that were never in flight to the runs, as available."""
+    """Starts tracking the batches' records that were never delivered before, in the state AVAILABLE."""
     if not params.is_strict and batches[-1].base_offset - runs.end_offset >= params.batch_size:
         for batch in batches:
             if batch.base_offset - runs.end_offset >= params.batch_size:
@@ -209,7 +213,9 @@ def _throttled_size(free: Sequence[Run], throttled_count: int, delivery_count_li
 
 
 def _take_first(runs: Runs, free: Sequence[Run], count: int, last_offset: int) -> list[Run]:
-    """Returns the first `count` records of the runs, up to `last_offset`."""
+    """Returns the runs (offset ranges) that hold the first `count` records in `free`, not beyond `last_offset`. The
+    last run is split if necessary.
+    """
     found = []
     for run in free:
         if count <= 0:

@@ -1,6 +1,6 @@
-"""Finds the whole batches of a log that have certain offsets. It reads their headers, and works on any thread.
+"""Finds the whole batches that contain a given range of offsets, by reading batch headers. It works on any thread.
 
-A fetch may end within a batch, but a share fetch has to know each offset that it delivers. Counterpart:
+An ordinary fetch may end within a batch, but a share fetch has to know exactly which offsets it delivers. Counterpart:
 ShareFetchUtils.maybeSliceFetchRecords, SharePartition.fetchAbortedTransactionRecordBatches.
 """
 
@@ -41,7 +41,9 @@ _OLD_CODEC: Final = Struct(">17xb")
 _CODEC_MASK: Final = 0x07
 _CHUNK_BYTES: Final = 16 * 1024
 _SMALL_BATCH_BYTES: Final = 2048
-"""The batch size below which the next read fetches many headers at once, instead of a single one."""
+"""If batches are smaller than this, the search reads a large block with many headers, instead of one header at a
+time.
+"""
 
 
 class BatchQuery(NamedTuple):

@@ -1,5 +1,6 @@
-"""Reports the records that a share group rejects or gives up on. Such failures count as a problem only while no other
-record succeeds, or if records are dropped.
+"""Reports the records that a share group's members reject, or that reach the delivery limit.
+
+Such failures count as a problem only if no other record succeeds meanwhile, or if the records are dropped.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
 """State transitions of records in flight: acknowledgements, lock timeouts and the end of a session.
 
 This is a pure state machine, and the time is an argument. Each transition returns a `StateChange`. The caller writes it
-to the share coordinator, and then calls `commit` or `roll_back`. Until then no member can acquire its records, and the
-start offset does not pass them. Acquisitions are not written, as in Kafka: a new leader knows no locks.
+to the share coordinator, and then calls `commit` or `roll_back`. Until then, no member can acquire the affected
+records, and the start offset does not advance past them. As in Kafka, acquisitions are not written, so all locks are
+lost when the leader changes.
 
 Counterpart: SharePartition.acknowledge, releaseAcquiredRecords, releaseAcquisitionLockOnTimeout; KIP-932, KIP-1191,
 KIP-1222.
@@ -40,8 +41,8 @@ class AcknowledgementBatch(Protocol):
 class StateChange(NamedTuple):
     runs: list[Run]
     can_roll_back: bool
-    """Whether a failed write to the share coordinator undoes the change. An expired lock, for example, stays
-    expired.
+    """Whether the change is undone if writing it to the share coordinator fails. Some changes are not: an expired lock,
+    for example, stays expired.
     """
 
     def state_batches(self) -> list[StateBatch]:
@@ -129,7 +130,10 @@ class InFlightRecords:
     def back_off(
         self, failed: Iterable[Run], settings: ShareSettings, now_s: float, random: Callable[[], float]
     ) -> None:
-        """Postpones the redelivery of the failed runs that are available again, by the group's backoff."""
+        """Postpones the redelivery of records whose delivery has failed, by the group's backoff.
+
+        Ranges in `failed` that are not available for redelivery are skipped.
+        """
         jitter = random()  # One value for all, so that the records of a batch stay together.
         for run in failed:
             if run.is_free and run.delivery_count and run.last_offset >= self.runs.start_offset:
@@ -141,8 +145,10 @@ class InFlightRecords:
                 self.runs.merge_finished(run)
 
     def reschedule(self, settings: ShareSettings, now_s: float) -> None:
-        """Applies changed settings to the postponed records. Backoffs are shortened to the new limits, and delayed
-        records are freed, so that the next fetch checks their age again.
+        """Applies changed settings to the postponed records.
+
+        A redelivery backoff is shortened if it exceeds the new setting. Records that wait for a delivery delay become
+        available, and the next fetch checks their age against the new delay.
         """
         runs = self.runs
         backoffs = [(run, run.due_s or 0.0) for run in runs.postponed if run.delivery_count and settings.backoff_ms]

@@ -51,7 +51,9 @@ class Acknowledgements(Deferred[PartitionErrors]):
             self._on_written(partition_id, error.with_traceback(None))
 
     def seal(self) -> None:
-        """Marks that all partitions have been added, so that the result is set once their writes are done."""
+        """Signals that all partitions of the request have been added. The result is set as soon as their writes to the
+        share coordinator are done.
+        """
         self._count_down()
 
     def _on_written(self, partition_id: PartitionId, error: ApiError | None) -> None:

@@ -1,4 +1,5 @@
-"""Reads the records that dead letters copy. Counterpart: ShareGroupDLQRecordFetcher.
+"""Reads the original records whose key and value are copied to a dead letter topic. Counterpart:
+ShareGroupDLQRecordFetcher.
 
 Workers reject the records of a batch one by one. The batches that were read last stay decoded for a while, because a
 batch of n records would otherwise be decoded n times.

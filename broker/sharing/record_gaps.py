@@ -23,7 +23,8 @@ Read: TypeAlias = Callable[[int, int], Buffer | None]
 class GapFinder:
     """Finds the offsets in batches that have no record. Only one thread at a time may use it.
 
-    It caches the results of its last search, because a strict record limit needs many fetches to get through one batch.
+    It caches the results of its last search, because a member with a strict record limit may need many fetches for one
+    batch.
     """
 
     def __init__(self, max_decompressed_bytes: int) -> None:
@@ -31,8 +32,11 @@ class GapFinder:
         self._known: dict[LogBatch, list[range]] = {}
 
     def find(self, batches: Sequence[LogBatch], read: Read, wait: bool) -> tuple[int, list[range]]:
-        """Returns the number of batches before the first damaged one, and their gaps in order. Without `wait`, it
-        raises BlockingIOError instead of reading the disk or decoding records."""
+        """Finds the offsets in the batches that have no record.
+
+        Returns the number of batches before the first damaged one, and the offset ranges without records in those
+        batches, in order. If `wait` is False, raises BlockingIOError instead of reading the disk or decoding records.
+        """
         known: dict[LogBatch, list[range]] = {}
         gaps: list[range] = []
         intact_count, next_offset = 0, batches[0].base_offset if batches else 0

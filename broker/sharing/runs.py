@@ -1,9 +1,9 @@
 """The records in flight of one share partition, as runs of offsets that are in the same state.
 
-The runs cover `start_offset` to `end_offset` without a hole. All records below are finished, and none from
-`end_offset` on was ever delivered. A run is cut only where a member treats its records differently, so the work
-depends on the number of runs and not on the number of records. A fetch looks at the available runs alone, because
-thousands of finished ones gather behind one slow record.
+The runs cover `start_offset` to `end_offset` without a hole. All records below `start_offset` are finished, and none
+from `end_offset` on was ever delivered. A run is split only when some of its records change their state and others do
+not. So the work depends on the number of runs, not on the number of records. A fetch looks only at the available runs,
+because thousands of finished runs can pile up behind one slow record.
 
 An available run can be postponed, for a backoff or a delay. Only this leader knows that: the stored state is AVAILABLE.
 Counterpart: InFlightBatch, InFlightState, RecordState.
@@ -48,9 +48,8 @@ class Run(msgspec.Struct, gc=False, eq=False):
     state: RecordState
     delivery_count: int
     batch: range
-    """The range of offsets that was first delivered together with this run.
-
-    The offsets in that range are also redelivered together.
+    """The offset range with which this run's records were first delivered together. That range is also redelivered
+    together.
     """
     member_id: str = ""
     acquired_ms: int = 0
@@ -107,7 +106,9 @@ class Runs:
         """The number of archived offsets that have no record."""
 
     def extend(self, end_offset: int, state: RecordState, delivery_count: int = 0) -> None:
-        """Adds one run up to `end_offset`, unless the runs reach that far."""
+        """Adds the offsets from the current end up to `end_offset`, as one run in the given state. Does nothing if they
+        are already tracked.
+        """
         first = self.end_offset
         if end_offset > first:
             run = Run(first, end_offset - 1, state, delivery_count, range(first, end_offset))
@@ -157,8 +158,9 @@ class Runs:
         run.state = state
 
     def archive_empty(self, run: Run) -> None:
-        """Archives an available run that has no records. It is merged with its neighbours, because no limit bounds the
-        number of such runs.
+        """Archives a run of offsets that have no records.
+
+        The run is merged with adjacent runs of the same kind, because nothing else limits the number of such runs.
         """
         self.set_state(run, ARCHIVED)
         run.is_empty, run.delivery_count = True, 0
@@ -166,14 +168,14 @@ class Runs:
         self.merge_finished(run)
 
     def postpone(self, run: Run, due_s: float) -> None:
-        """Keeps a free run from being acquired until `due_s`."""
+        """Keeps an available run from being acquired until `due_s`."""
         del self.available[bisect_left(self.available, run.first_offset, key=_FIRST)]
         run.due_s = due_s
         insort(self.postponed, run, key=_DUE)
         self.postponed_count += run.size
 
     def resume(self, now_s: float) -> list[Run]:
-        """Frees the postponed runs that are due, and returns them."""
+        """Makes the postponed runs that are due available again, and returns them."""
         due = self.postponed[: bisect_right(self.postponed, now_s, key=_DUE)]
         del self.postponed[: len(due)]
         for run in due:

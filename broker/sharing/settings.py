@@ -1,4 +1,4 @@
-"""The settings of a share group that its leaders need: the group's own, and else those of the broker.
+"""The settings of a share group that partition leaders need. Where the group sets no value, the broker's applies.
 
 Counterpart: ShareGroupConfigProvider.
 """
@@ -26,10 +26,9 @@ class ShareSettings(NamedTuple):
     """The name of the group's dead letter topic; empty if it has none."""
     copies_records: bool = False
     is_strict: bool | None = None
-    """Whether members get at most `max_records` records per fetch.
-
-    None means automatic: a partition switches to the strict limit once a lock expires on a fetch that had acquired more
-    records than the member asked for.
+    """Whether members get at most `max_records` records per fetch, instead of whole batches. None means automatic: a
+    partition starts with whole batches, and switches to the strict limit when a lock expires after a member got more
+    records than it asked for.
     """
     backoff_ms: int = 0
     backoff_max_ms: int = 300_000
@@ -40,7 +39,10 @@ class ShareSettings(NamedTuple):
         return self.backoff_ms > 0 or self.delay_ms > 0
 
     def backoff_s(self, delivery_count: int, jitter: float) -> float:
-        """Returns the wait after a failed delivery. `jitter`, from 0 to 1, only lengthens it."""
+        """Returns the seconds to wait before redelivering a record that has failed `delivery_count` times.
+
+        `jitter` is a random number from 0 to 1, which can only make the wait longer.
+        """
         first_ms, longest_ms = self.backoff_ms * (1 + JITTER_MAX * jitter), max(self.backoff_ms, self.backoff_max_ms)
         return exponential_delay(first_ms, longest_ms, delivery_count - 1) / 1000
 

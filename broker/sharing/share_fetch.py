@@ -31,8 +31,8 @@ class FetchLimits(NamedTuple):
     min_bytes: int
     max_wait_ms: int
     is_one_partition: bool = False
-    """Whether the fetch ends with the first partition that has records. As in Kafka, this is set for a fetch that loads
-    share partitions.
+    """Whether the fetch stops at the first partition that has records. As in Kafka, this is set if the fetch has to
+    load the state of share partitions first.
     """
 
 

@@ -70,7 +70,9 @@ class ShareGroup:
         return self.context.replicas.why_missing(topic.name, partition_id[1])
 
     def retire(self, partition: SharePartition) -> None:
-        """Closes the share partition if the group has no session here, and its writes are done."""
+        """Closes the share partition if the group no longer has a session on this broker, and the partition has no
+        pending work.
+        """
         if not self.sessions_count and not partition.is_busy and not partition.store_start_at_end():
             partition.close(ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
 

@@ -57,22 +57,21 @@ REMOTE_READ_BYTES: Final = 1 << 20
 usually allows 50 MB.
 """
 SEARCHES_AT_ONCE: Final = 4
-"""How many searches in a row may find only gaps, aborted or delayed records before the fetch yields to the event
-loop.
+"""How many consecutive log searches may find nothing to deliver before the fetch yields to the event loop. A search
+finds nothing if the offsets are unused, or the records are aborted or delayed.
 """
 VERIFY_INTERVAL_S: Final = 5.0
-"""How often a share partition that is fetched from, but writes nothing, checks whether its stored state was
-replaced.
+"""How often a share partition checks whether its state at the share coordinator was replaced, for example by an offset
+reset. The check is needed only while members fetch but nothing is written to the coordinator.
 """
 IDLE_START_STORE_S: Final = 10.0
-"""How long a new group waits for a first record before it stores its start offset anyway.
-
-Kafka stores none until the first record arrives. If the leader changes before then, it skips all records written
-between that change and the group's next fetch.
+"""How long a new group waits for its first record before the leader stores the group's start offset anyway. Kafka
+stores no start offset until the first record arrives. If the leader changes before then, a group on Kafka skips all
+records written between that change and its next fetch.
 """
 START_STORE_RETRY_S: Final = 1.0
 _TICK_S: Final = 0.001
-"""The margin added to a timer, which could otherwise fire this much early and find no expired lock."""
+"""The margin that is added to a timer. Without it, the timer could fire slightly early and find no expired lock."""
 _LAST: Final = attrgetter("last_offset")
 _MEMBER_ERRORS: Final = {
     ErrorCode.NOT_COORDINATOR: ErrorCode.COORDINATOR_NOT_AVAILABLE,
@@ -247,13 +246,17 @@ class SharePartition:
 
     @property
     def is_busy(self) -> bool:
-        """Whether closing the share partition would lose the result of a pending call, or cut a backoff short."""
+        """Whether the share partition should stay open, because a call to the share coordinator or the dead letter
+        topic is pending, or because records are in a redelivery backoff.
+        """
         postponed = () if self._records is None else self._records.runs.postponed
         return self._jobs > 0 or any(run.delivery_count for run in postponed)
 
     def confirm_leadership(self) -> bool:
-        """Whether this broker has led the partition continuously since it loaded it. A jump of two leader epochs counts
-        as a break, because another broker may have led in between.
+        """Whether this broker has been the partition's leader ever since the share partition was loaded.
+
+        If the leader epoch has advanced by two or more at once, the result is False, because another broker may have
+        led in between.
         """
         state = self.replica.state
         if state.is_leader and state.leader_epoch == self._seen_epoch + 1:
@@ -327,8 +330,10 @@ class SharePartition:
         self._write(StateChange([], can_roll_back=False))
 
     def _ensure_start_stored(self) -> None:
-        """Stores the start offset if none is stored yet. Otherwise the next leader would choose one again, and `latest`
-        would skip the records so far.
+        """Stores the group's start offset at the share coordinator if none is stored yet.
+
+        Otherwise the next leader would apply `share.auto.offset.reset` again, and `latest` would skip the records
+        written so far.
         """
         if not self._is_start_stored and self._records is not None and self.failure is None:
             self._store_start()
@@ -371,8 +376,9 @@ class SharePartition:
         return self._has_turned_strict if settings.is_strict is None else settings.is_strict
 
     def available_bytes(self, max_bytes: int, settings: ShareSettings) -> int:
-        """Returns about how many bytes a fetch could get now, for its `min_bytes`. Returns `max_bytes` if only an
-        attempt to acquire can tell.
+        """Estimates how many bytes a fetch could get now, for comparison with the fetch's `min_bytes`.
+
+        Returns `max_bytes` if that cannot be estimated, so that the fetch tries to acquire records.
         """
         offset, replica_log = self.next_offset(settings), self.replica.log
         if offset is None:

@@ -1,7 +1,8 @@
 """Reads the stored state of a share partition, and repairs it if it covers records that the log has lost.
 
 The state and the records are in different logs. A power failure or an unclean election can truncate the records and
-leave the state. New records then get offsets that count as done, and Kafka never delivers them.
+leave the state. New records then get offsets that the state marks as already processed. Apache Kafka would never
+deliver them.
 
 Once the log has grown again, its end offset no longer reveals the loss, but the leader epochs do. The stored state has
 the epoch of the last leader that used it, and that leader cannot have delivered a record from a later epoch. If the
@@ -37,8 +38,8 @@ def recover_state(
 ) -> Generator[Call, StateResult, StateResult]:
     """Reads and, if necessary, repairs a share partition's stored state. Returns that state, or the first error.
 
-    This generator yields calls to the share coordinator, and is sent their results. The returned state has the
-    `leader_epoch` that was stored before.
+    This generator yields calls to the share coordinator, and is sent their results. The `leader_epoch` in the returned
+    state is the one that was stored before this call, not the current one.
     """
     summary = yield ReadSummary()
     if summary.error:

@@ -32,9 +32,11 @@ class ShareCounters:
         self.dead_letters_failed = 0
         """Records that were archived although their dead letter topic did not take them."""
         self.dead_letters_without_value = 0
-        """Dead letters that lack the value although the group copies records."""
+        """The number of dead letters that were written without the original value, although the group is configured to
+        copy it.
+        """
         self.session_evictions = 0
-        """Sessions that ended with their connection."""
+        """The number of share sessions that ended because their connection was closed."""
 
 
 class RunView(NamedTuple):
