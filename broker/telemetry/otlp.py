@@ -17,7 +17,7 @@ from protocol.errors import DecodeError
 _VARINT, _FIXED64, _BYTES, _FIXED32 = 0, 1, 2, 5
 _DELTA: Final = 1
 _NO_VALUE: Final = 1
-"""The flag of a point without a value."""
+"""The OpenTelemetry flag that marks a data point as having no recorded value."""
 _VARINT_BYTES_MAX: Final = 10
 
 Value: TypeAlias = "int | memoryview"

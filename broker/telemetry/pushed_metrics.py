@@ -23,12 +23,12 @@ POINTS_MAX: Final = 2000
 ROOM: Final = 8 * 1024 * 1024
 """The limit for the total size of all stored series, in characters."""
 SHARE: Final = 8
-"""The divisor for one client's limit: it may use `1 / SHARE` of the total size."""
+"""One client may use at most `1 / SHARE` of the total size limit (`ROOM`)."""
 LABELS_MAX: Final = 16
 VALUE_MAX: Final = 128
 """Names and labels are truncated to this length."""
 _SERIES_SIZE: Final = 64
-"""The overhead of a series, apart from its strings."""
+"""The size that each series counts towards the limit, in addition to the length of its strings."""
 
 _EXPIRY_INTERVAL_MS: Final = 1000
 _STANDARD: Final = "org.apache.kafka."
@@ -49,7 +49,7 @@ class _Client:
 
     def __init__(self) -> None:
         self.values: dict[Series, tuple[float, bool]] = {}
-        """The value of each series, and whether it is that of a counter."""
+        """For each of the client's series: its value, and whether it is a counter."""
         self.size = 0
         self.expires_ms = 0
 

@@ -4,8 +4,8 @@ An operator subscribes to metrics by name and selects clients (`kafka-client-met
 subscription and pushes until it is told that the subscription has changed. Requests that come too often are rejected,
 except that the first push may be early because of the client's jitter.
 
-The broker assigns each client an instance id. The number of instances is limited, and each expires after three silent
-intervals. Subscriptions arrive through metadata publishing. Pure except for the clock. Counterpart:
+The broker assigns each client an instance id. The number of instances is limited, and each expires after three push
+intervals without a request. Subscriptions arrive through metadata publishing. Pure except for the clock. Counterpart:
 ClientMetricsManager, ClientMetricsInstance.
 """
 
@@ -126,7 +126,7 @@ class Subscriptions:
         return instance_id, instance.wanted
 
     def forget(self, instance_id: Uuid) -> None:
-        """Removes an instance whose id was not sent to the client."""
+        """Removes a client instance that `ask` has just created, if its id will not be sent to the client after all."""
         self._instances.pop(instance_id, None)
 
     def push(self, instance_id: Uuid, push: PushRequest, attributes: Mapping[str, str]) -> ClientInstance:

@@ -39,8 +39,10 @@ class AbandonedRecords:
         self.queue = WorkQueue("a search for the records of the old store", self._step, lambda: 1)
 
     def schedule(self, replica: Replica) -> None:
-        """Queues a search for unreadable records at the start of a leader's log. It runs once per accepted store, and
-        is repeated while the log starts with such records.
+        """Queues a search for unreadable remote records at the start of a log that this broker leads.
+
+        The search runs once after the operator has accepted a new object store. It is repeated for as long as the log
+        starts with unreadable records.
         """
         store_id = self._context.config.barnabas_tiered_accept_store
         if not store_id or not replica.state.is_leader or not self._context.guards.may_write():
@@ -72,8 +74,10 @@ class AbandonedRecords:
         return offset
 
     def describe(self) -> dict[str, str]:
-        """Returns a safeguard message for each log that starts with unreadable records, and forgets the logs that this
-        broker no longer leads.
+        """Returns a message for `doctor` about each log that starts with unreadable records, keyed by
+        `PARTITION@FIRST_READABLE_OFFSET`.
+
+        It also forgets the logs that this broker no longer leads.
         """
         self._searches = {
             replica: each

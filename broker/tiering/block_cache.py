@@ -4,8 +4,8 @@ Each block is a file without a name, on the disk of a log directory. This has th
 `sendfile`, an evicted block stays readable for responses that still use it, and a crash leaves nothing to clean up.
 
 Most remote data is read once, by a consumer that replays a topic. So a block that a consumer has passed is evicted
-soon, usually before the kernel has written it to the disk. Only a block that is then downloaded again stays for as
-long as it fits (the 2Q policy).
+soon, usually before the kernel has written it to the disk. If such a block is downloaded a second time, it stays for as
+long as there is room (the 2Q policy).
 
 Blocks are downloaded 8 MiB ahead of a consumer. A cache below 16 MiB has smaller blocks, and so makes more requests. A
 cache below 8 KiB, including a size of 0, keeps a single block of full size, and serves one read at a time.
@@ -31,10 +31,8 @@ _TEMPORARY_NAME: Final = ".remote-block-{node_id}.tmp"
 _FREE_SPACE_SHARE: Final = 4
 """The divisor that limits the cache to a quarter of the disk space that the logs leave free."""
 _HELD_SHARE: Final = 0.5
-"""The fraction of the cache that may be reserved for remote reads that are running, or whose results no fetch has taken
-yet.
-
-The rest is for blocks that consumers are still reading.
+"""The fraction of the cache that remote reads may reserve, from their start until a fetch takes their result. The rest
+is for blocks that consumers are still reading.
 """
 PASSED_BLOCKS: Final = 8
 """How many blocks stay cached after a consumer has read past them, for other consumers close behind."""
@@ -142,7 +140,7 @@ class BlockCache:
             self.blocks.trim()
 
     def is_new(self, key: _BlockKey) -> bool:
-        """Whether the block is cached, and no consumer is known to have passed it."""
+        """Whether the block is cached, and no consumer is known to have read past it."""
         return key in self.blocks and key not in self._ever_passed
 
     def mark_passed(self, key: _BlockKey) -> None:

@@ -22,7 +22,9 @@ from storage.remote.segment_metadata import RemoteSegment
 
 
 class Guards(Protocol):
-    """The conditions that other features put on changes to the object store. They are checked again every round."""
+    """The conditions that other features, such as the backup, put on writing to and deleting from the object store.
+    They are checked again before each round of tiering work.
+    """
 
     def may_write(self) -> bool:
         """Whether this broker may copy, expire and delete remote segments at all."""
@@ -86,10 +88,11 @@ class TieringContext:
         return self.layers().effective
 
     def limit_to_difference(self, replica: Replica, end_offset: int) -> int:
-        """Returns `end_offset`, or the offset at which the partition's replicas may differ if that is lower.
+        """Returns `end_offset`, lowered to the first offset at which the partition's replicas may have different
+        records.
 
-        The store can hold only one version, so later records are neither copied nor deleted by local retention until
-        the operator has chosen a replica.
+        The store can hold only one version of those records. So they are neither copied nor deleted by local retention
+        until the operator has chosen which replica to keep.
         """
         offset = self.replicas.find_difference(replica.topic_partition, replica.topic_id)
         return end_offset if offset is None else min(offset, end_offset)

@@ -25,10 +25,11 @@ LOAD_POLL_S: Final = 0.2
 
 
 def find_readable_end(segment: RemoteSegment, lineage: Lineage) -> int:
-    """Returns the offset up to which a remote segment's records could be served in place of the local log's.
+    """Returns the offset up to which a remote segment's records could be used instead of the local log's, by a consumer
+    or a restore.
 
     Consumers get only the records whose leader epochs match the local log. But a restore prefers the segment with the
-    highest epoch, so a segment with a later epoch counts in full.
+    highest epoch. So if the segment has a later epoch than the local log, all of it counts.
     """
     last_offset = min(segment.end_offset, lineage.end_offset - 1)
     epoch = lineage.epoch_at(last_offset)

@@ -110,8 +110,8 @@ class SegmentCopier:
         return CopyLag(len(closed), sum(each.size for each in closed))
 
     def stalled_s(self, replica: Replica) -> float:
-        """Returns how long the partition has had a segment due for copying without finishing a copy, whatever the
-        reason.
+        """Returns for how many seconds the partition has had a segment due for copying, without any copy finishing. The
+        reason does not matter.
         """
         now_s = self._context.clock.monotonic()
         return now_s - self._waiting_since_s.get(replica, now_s)
@@ -223,8 +223,10 @@ class SegmentCopier:
         return True
 
     async def _begin_attempt(self, replica: Replica, new: RemoteSegment) -> RemoteSegment:
-        """Records the start of a copy, and returns the segment metadata to upload under. After many failures, it reuses
-        a failed attempt with the same records instead of recording `new`.
+        """Records the start of an upload, and returns the segment metadata to use for it.
+
+        That is normally `new`. After many failures, the metadata of a failed attempt for the same records is reused
+        instead, so that the metadata topic does not keep growing.
         """
         failures = self.failures.get(replica)
         failed = None if failures is None else failures.take_settled()

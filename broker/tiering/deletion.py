@@ -167,8 +167,10 @@ class SegmentDeleter:
         )
 
     async def _expire_held(self, replica: Replica, start_offset: int, now_ms: int) -> int:
-        """Returns the log start offset after applying retention to the local segments that are not copied because the
-        replicas differ. Other segments expire only after they are copied.
+        """Applies retention to the local segments that are held back from tiering because the replicas have different
+        records. Returns the new log start offset.
+
+        Normally a segment can expire only after it has been copied, which would never happen to these.
         """
         log, segments = replica.log, uncopied_segments(replica.log)
         has_difference = self._context.replicas.has_difference(replica.topic_partition, replica.topic_id)
@@ -189,8 +191,8 @@ class SegmentDeleter:
     async def _abandoned(self, key: PartitionKey, replica: Replica | None) -> list[RemoteSegment]:
         """Returns the next remote segments to delete for a topic that is deleted or no longer tiered.
 
-        This broker's cluster metadata may be older than those segments, and so wrongly lack their topic. So the
-        segments are listed first, and the topic is checked again after the metadata has caught up.
+        A topic may only seem deleted, because this broker's cluster metadata is older than the topic's segments. So the
+        segments are listed first, and the topic is checked again after the cluster metadata has caught up.
         """
         state = self._metadata.state.partition(*key)
         segments = _first_batch(chain(state.finished, state.copying.values()))

@@ -34,8 +34,10 @@ class DownloadCache(Generic[V]):
         size_of: Callable[[V], int],
         dispose: Callable[[list[V]], object] = list.clear,
     ) -> None:
-        """Creates an empty cache. `dispose` is called with a list of evicted values, and gets the only reference to
-        it.
+        """Creates an empty cache.
+
+        `dispose` is called with a list of evicted values. The cache keeps no reference to them, so `dispose` decides
+        where they are freed.
         """
         self.limits = limits
         self.size = 0
@@ -98,7 +100,9 @@ class DownloadCache(Generic[V]):
             self._dispose(evicted)
 
     def trim(self) -> None:
-        """Evicts entries beyond the limits. The newest stays even if it alone is too large, until it is idle."""
+        """Evicts the entries that exceed the size limits or have been unused for too long. The most recently used entry
+        is never evicted for its size.
+        """
         evicted: list[V] = []
         limits, now = self.limits, self._clock.monotonic()
         while self._entries:

@@ -12,8 +12,8 @@ from typing import Final
 from storage.remote.segment_metadata import RemoteSegment
 
 ATTEMPTS_MAX: Final = 20
-"""The number of failed copies of a segment after which their ids are reused. With the default intervals, the oldest
-attempt's writes can no longer arrive by then.
+"""The number of failed uploads of one segment after which their segment ids are reused. With the default intervals, the
+oldest upload can no longer complete by then.
 """
 
 
@@ -21,7 +21,9 @@ class FailedCopies:
     def __init__(self) -> None:
         self.error = ""
         self.is_refused = False
-        """Whether the store refuses the copy, so that waiting does not help."""
+        """Whether the last upload failed for a reason that an operator must fix, such as wrong credentials or a full
+        store.
+        """
         self._attempts: deque[tuple[RemoteSegment, float]] = deque()
 
     def add(self, attempt: RemoteSegment, settled_s: float) -> None:
@@ -31,7 +33,7 @@ class FailedCopies:
         return len(self._attempts) < ATTEMPTS_MAX or now_s >= self._attempts[0][1]
 
     def take_settled(self) -> RemoteSegment | None:
-        """Removes and returns the oldest failed attempt for reuse once `ATTEMPTS_MAX` have failed; otherwise returns
-        None.
+        """Removes and returns the oldest failed upload, so that its segment id can be reused. Returns None if fewer
+        than `ATTEMPTS_MAX` uploads have failed.
         """
         return self._attempts.popleft()[0] if len(self._attempts) >= ATTEMPTS_MAX else None

@@ -7,7 +7,8 @@ remote.fetch.max.wait.ms.
 
 A result holds blocks on the disk, which count against the cache's size. If other reads wait for that space, a result is
 dropped once its consumer seems gone: that is, when the consumer has been silent for twice its longest known pause
-between fetches. A slow consumer loses its first result this way, but its next fetch reveals how long it pauses.
+between fetches. A slow consumer may lose its first result this way. But its next fetch shows how long it pauses, so
+later results are kept long enough.
 
 Counterpart: DelayedRemoteFetch, RemoteLogReader.
 """
@@ -38,18 +39,16 @@ The same fetch may need it again, because a fetch rereads all its partitions aft
 """
 SWEEP_S: Final = 1.0
 KNOWN_MAX: Final = 20_000
-"""The maximum number of waiting reads.
-
-The same limit applies separately to finished reads that no fetch has used, and to dropped reads whose consumer's pause
-is remembered.
+"""The most remote reads that may wait to start. The same limit applies separately to finished reads that no fetch has
+used, and to the dropped reads that are still remembered.
 """
 BLOCKS_PER_READ: Final = 2
 """The cache blocks reserved for a running read. A read must hold its first batch, which may cross a block boundary."""
 BATCHED_ABOVE: Final = 32
 BATCH_S_PER_READ: Final = 0.0002
 BATCH_MAX_S: Final = 0.2
-"""The longest delay for handing over the results of many reads together. That saves work, because a fetch checks all
-its partitions each time a result wakes it.
+"""The longest time that a finished remote read waits, so that several results can be handed to the waiting fetches
+together. That saves work, because a fetch checks all its partitions each time a result wakes it.
 """
 
 _ReadKey = tuple[Replica, int, bool]

@@ -83,7 +83,9 @@ class FollowerStarts:
 
 
 class _Leader:
-    """Asks the leader about one partition."""
+    """Sends the requests about one partition that a follower needs to ask its leader before it can start after the
+    remote segments.
+    """
 
     def __init__(
         self, send: Callable[[Message], Awaitable[Message]], node_id: int, replica: Replica, leader_epoch: int

@@ -1,4 +1,4 @@
-"""Deletes the local segments of a tiered log, once this broker has itself found their copies in its store.
+"""Deletes the local segments of a tiered log, after this broker has verified that their copies are in the object store.
 
 The metadata entry for a copy proves only that some broker once uploaded it to the store in its own configuration. The
 objects may be gone by now, or this broker may have another store or no permission to read. So every replica checks each
@@ -27,11 +27,15 @@ from protocol.ids import Uuid
 from storage.remote.errors import DamagedCopyError, StoreError
 
 CHECKED_AT_ONCE: Final = 32
-"""The number of copies that a step checks before it deletes, so that the checks are recent."""
+"""The most remote copies that are verified before their local segments are deleted. The number is small so that each
+check is still recent at the deletion.
+"""
 CONCURRENCY: Final = 2
 RETRY_S: Final = 5.0
 COPIES_MAX: Final = 3
-"""The maximum number of copies of one segment, so that a store which loses every object is not uploaded to forever."""
+"""The most remote copies of one segment, counting lost ones. Without a limit, a store that loses every object would
+cause endless uploads.
+"""
 
 
 class _Failure(NamedTuple):

@@ -41,7 +41,9 @@ from storage.remote.segment_metadata import SegmentEvent, SegmentState
 logger = logging.getLogger(__name__)
 
 SHORTEST_PAUSE_S: Final = 1.0
-"""The minimum pause between rounds that changes trigger, unless the configured interval is shorter."""
+"""The minimum pause between two rounds of tiering work when a metadata change triggers the second one. A shorter
+configured interval takes precedence.
+"""
 
 
 class RemoteLogManager:
@@ -120,8 +122,9 @@ class RemoteLogManager:
                 self._update_tiered_end(replica, is_appended=event.state is SegmentState.COPY_FINISHED)
 
     def _update_tiered_end(self, replica: Replica, *, is_appended: bool = False) -> None:
-        """Recomputes the offset up to which the log is copied to remote storage. With `is_appended`, a copy was only
-        added, so the search starts from the previous value.
+        """Recomputes the offset up to which the log is copied to remote storage.
+
+        Set `is_appended` if the only change is one more copied segment. The search then starts from the previous value.
         """
 
         def update() -> None:

@@ -2,7 +2,8 @@
 
 One task per leader reads that leader's partitions: from the logs if it is this broker, else with Fetch requests. The
 records are applied in time slices, while the node serves. A partition is *loaded* once it has been read up to the end
-offset that its leader reported after this broker started. Until then, an absent segment proves nothing.
+offset that its leader reported after this broker started. Until then, a segment that is missing from the state may
+still exist.
 
 Counterpart: ConsumerTask, which reads only the partitions of its replicas, and starts over for each new replica.
 """
@@ -74,8 +75,8 @@ class _Leader(Protocol):
 
 class MetadataReader:
     def __init__(self, context: TieringContext, on_change: Callable[[SegmentEvent | None], None]) -> None:
-        """Creates an idle reader. `on_change` is called with each event of a loaded partition, and with None when a
-        partition has loaded or reading starts over.
+        """Creates an idle reader. `on_change` is called with each new event of a partition that is already loaded. It
+        is called with None when a partition has finished loading, or when reading starts over.
         """
         self._context = context
         self._on_change = on_change

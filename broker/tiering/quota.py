@@ -1,7 +1,8 @@
-"""A limit on the bytes per second of all copies, or of all remote reads: a token bucket that may go into debt.
+"""A rate limit in bytes per second, for all segment uploads or for all remote reads. It is a token bucket whose balance
+may become negative.
 
-Counterpart: RLMQuotaManager, which forgets a transfer when its window ends, so that one segment per window exceeds any
-limit.
+Counterpart: RLMQuotaManager, which forgets a transfer when its sample window ends. So Kafka transfers one segment per
+window, however low the limit is.
 """
 
 from __future__ import annotations

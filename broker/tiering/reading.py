@@ -169,7 +169,10 @@ class RemoteLogReader:
 
     @contextmanager
     def _skipping_replaced(self, replica: Replica, segment: RemoteSegment, damaged: set[Uuid]) -> Iterator[None]:
-        """Suppresses a DamagedCopyError from the block if other remote segments have all records of the damaged one."""
+        """A context manager that suppresses DamagedCopyError if other remote segments have all records of `segment`.
+
+        The id of a damaged segment is added to `damaged`.
+        """
         try:
             yield
         except DamagedCopyError:
@@ -299,7 +302,11 @@ def _missing_segment(offset: int) -> ApiError:
 
 
 def _first_gap(segments: list[RemoteSegment], lineage: Lineage, offset: int, end_offset: int) -> int | None:
-    """Returns the first offset of the range for which no segment has the log's record."""
+    """Returns the first offset from `offset` up to `end_offset` whose record is in none of the remote segments, or None
+    if there is no such gap.
+
+    A segment counts only as far as it matches the log's leader epochs (`lineage`).
+    """
     for segment in sorted(segments, key=attrgetter("start_offset")):
         if segment.start_offset > offset:
             break

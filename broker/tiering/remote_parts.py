@@ -1,7 +1,7 @@
 """Keeps the start and the leader epochs of each tiered log consistent with its remote segments.
 
-`storage/remote/remote_part.py` decides. It reads all segments of a partition, so a log is inspected again only after
-something has changed, or while it has a problem.
+The logic is in `storage/remote/remote_part.py`. It goes through the metadata of all remote segments of a partition, so
+a log is inspected again only after something has changed, or while it has a problem.
 """
 
 from __future__ import annotations
@@ -69,7 +69,11 @@ class RemoteParts:
         await self._apply(replica, part)
 
     def _inputs(self, replica: Replica) -> tuple[object, ...]:
-        """Returns what an inspection depends on, apart from new copies and this replica's own deletions."""
+        """Returns the values on which the inspection of a log's remote segments depends. If they change, the log is
+        inspected again.
+
+        New uploads and this replica's own deletions are left out, because they do not require a new inspection.
+        """
         log, state = replica.log, self._metadata.state
         deleted_end = state.deleted_ends.get(key_of(replica), 0)
         unknown_deletion = deleted_end if deleted_end > log.log_start_offset else None

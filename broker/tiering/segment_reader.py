@@ -63,7 +63,9 @@ class SegmentReader:
         self._index = index
         self._executor = executor
         self._held: dict[int, Block] = {}
-        """The blocks of the current batch and later ones, which must survive eviction from the cache."""
+        """The cache blocks of the current batch and of later ones, by block number. Holding them here keeps them usable
+        if the cache evicts them.
+        """
         self._buffer: Buffer = b""
         self._buffer_position = 0
 
@@ -182,8 +184,9 @@ class SegmentReader:
         return batch.end + skipped
 
     async def _search_start(self, offset: int) -> int:
-        """Returns the position at which to start searching for an offset: the index's, or 0 if the index points too
-        far.
+        """Returns the file position at which to start searching for an offset.
+
+        It comes from the offset index. If that entry points past the offset, the index is wrong, and the result is 0.
         """
         position = self._index.lookup(offset)
         return position if not position or (await self._batch_at(position)).base_offset <= offset else 0
@@ -201,7 +204,10 @@ class SegmentReader:
         return limit
 
     async def _end_of_batches(self, first: _Batch, limit: int, end_offset: int) -> tuple[int, int]:
-        """Returns the end of the last batch within `limit` and below `end_offset`, and an offset above its records."""
+        """Finds the last batch, from `first` on, that ends by the file position `limit` and below `end_offset`.
+
+        Returns the position where that batch ends, and an offset that is higher than all offsets up to there.
+        """
         positions = self._index.positions
         # The scan starts at the last index entry within both limits.
         slot = bisect_right(positions, min(limit - _HEADER.size, self._index.lookup(end_offset)))

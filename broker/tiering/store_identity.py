@@ -65,15 +65,17 @@ class StoreIdentity:
         self._is_in_doubt = True
         self._accepted: str | None = None
         self.problem = ""
-        """Why the store is not the one that this cluster has used; empty unless that was found."""
+        """The reason why the object store is not the one that this cluster has used before. Empty if no such mismatch
+        has been found.
+        """
         self.queue = WorkQueue("a check of the store's id", self._step, lambda: 1)
 
     @property
     def may_be_right(self) -> bool:
-        """Whether the store may be this cluster's, so that copies and deletions may be tried.
+        """Whether the object store may be this cluster's, so that uploads and deletions may be tried.
 
-        It is also False while a broker that has not yet stored a store id is loading the remote log metadata. That wait
-        does not count as a failed copy.
+        It is False after a mismatch. It is also False while a broker that knows no store id yet is still loading the
+        remote log metadata, which it needs for the check. That wait does not count as a failed upload.
         """
         return not self.problem and (bool(self._known.store.id) or self._metadata.is_complete or not self._is_in_doubt)
 
@@ -81,8 +83,9 @@ class StoreIdentity:
         self._is_in_doubt = True
 
     def schedule(self) -> None:
-        """Queues a check of the store's id, but only if it is in doubt, so that an idle broker's I/O process can
-        exit.
+        """Queues a check of the store's id if the store's identity is in doubt.
+
+        There is no periodic check, so that an idle broker's I/O process can exit.
         """
         # A broker that has not seen the accepted store would later accept any empty one in its place.
         if (accepted := self._context.config.barnabas_tiered_accept_store) != self._accepted:

@@ -1,7 +1,7 @@
 """Turns `barnabas.tiered.url` and Aiven's `rsm.config.*` keys into a store location, a format and cache limits.
 
-A source of credentials that is half set is an error. An AWS credentials file is read again every 10 seconds. Without
-the permission to list an S3 bucket, a missing object looks like a denied request.
+Incomplete credentials, such as a key id without a secret key, are an error. An AWS credentials file is read again every
+10 seconds. Without the permission to list an S3 bucket, a missing object looks like a denied request.
 """
 
 from __future__ import annotations
@@ -90,8 +90,10 @@ def store_settings(config: NodeConfig) -> StoreSettings:
 
 
 def _block_bytes(cache_bytes: int) -> int:
-    """Returns the block size for a cache of this size. A size that means "no cache" gets full blocks, because each
-    block costs a request to the store.
+    """Returns the block size for a cache of `cache_bytes` bytes.
+
+    A small cache gets smaller blocks. But a size so small that it disables caching gets the largest blocks, because
+    each block costs a request to the store.
     """
     return _BLOCK_BYTES_MAX if cache_bytes < _CACHE_BYTES_MIN else min(_BLOCK_BYTES_MAX, cache_bytes // _BLOCKS_MIN)
 

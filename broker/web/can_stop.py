@@ -10,8 +10,8 @@
 
 The check reserves nothing, so two nodes that ask at the same time may both get 200. To prevent that, each node first
 announces its intent to stop, then reads the other nodes' intents, and then asks `/can-stop` about all nodes that intend
-to stop. Of two nodes that do this at once, at least one sees the other (`ops/helm/barnabas/files/pre_stop.py`). An
-intent has no other effect.
+to stop. If two nodes do this at the same time, at least one of them sees the other's intent
+(`ops/helm/barnabas/files/pre_stop.py`). An intent has no other effect.
 
 The node itself needs Describe on the cluster. A dedicated controller has no credentials for brokers, so it can answer
 for a broker only if the brokers have a PLAINTEXT listener.

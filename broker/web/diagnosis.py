@@ -108,7 +108,9 @@ def _out_of_sync(replica: Replica, offset_ms: float) -> list[dict[str, Any]]:
 
 
 async def _groups(node: Node, slices: Slices) -> tuple[dict[str, dict[str, Any]], dict[str, str]]:
-    """Returns the last rebalances, and the problems of streams groups."""
+    """Returns two mappings by group id: the time and reason of each group's last rebalance, and the reason why each
+    streams group that is not ready is waiting.
+    """
     found: dict[str, dict[str, Any]] = {}
     not_ready: dict[str, str] = {}
     for shard in node.broker.groups.active_shards():
@@ -192,8 +194,10 @@ def _lock_timeout(view: PartitionView, now_ms: int) -> dict[str, int] | None:
 
 
 def _run(run: RunView, now_ms: int) -> dict[str, int]:
-    """Returns the JSON for one range of a share partition's records. A member appears as the CRC-32 of its id, so only
-    a reader that may describe the group can identify it.
+    """Returns the JSON for one offset range of a share partition's records.
+
+    A member appears only as the CRC-32 of its id. So only a user who may describe the group, and so knows the member
+    ids, can tell which member it is.
     """
     found = {"first": run.first_offset, "last": run.last_offset, "deliveries": run.delivery_count}
     if run.state == "acquired":

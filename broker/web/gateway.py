@@ -56,11 +56,11 @@ BIND_PAUSE_S: Final = 0.1
 """The pause between attempts to bind a port. The gateway of a killed node holds the ports for a moment longer."""
 RESTART_PAUSE_S: Final = 1.0
 RESTART_PAUSE_MAX_S: Final = 30.0
-"""The longest pause before restarting a failed gateway process. The pause doubles with each failure, such as a key
-store that is missing during its renewal.
+"""The longest pause before a failed gateway process is restarted. The pause doubles with each failure. A failure may be
+temporary, for example if a key store is missing while it is being renewed.
 """
 LEAVE_S: Final = 3.0
-"""The time for the registry and the REST proxy's consumers to leave their groups."""
+"""How long a stopping gateway gets for the schema registry and the REST proxy's consumers to leave their groups."""
 
 RegistryDenialListener = Callable[[str, Operation, str], None]
 """A callback for a request that the schema registry has denied. Its arguments are the user, the operation and the
@@ -108,7 +108,9 @@ class GatewayLauncher:
                 raise StartupError(f"{binding.key}: {error.strerror or error}") from None
 
     def open(self, endpoints: Sequence[Endpoint]) -> None:
-        """Logs the addresses, and waits for the first connection. `endpoints` are the listeners of the node."""
+        """Logs the URLs of the gateway's services, and starts watching their ports for the first connection.
+        `endpoints` are the node's Kafka listeners.
+        """
         orders = []
         is_secured = any(each.security_protocol != PLAINTEXT for each in endpoints)
         for bound, binding in list(self._bound.items()):
@@ -310,7 +312,7 @@ def _refuse(bound: socket.socket) -> None:
 
 
 async def _listen(binding: ServiceBinding) -> socket.socket:
-    """Returns a socket on the first free port. Raises OSError."""
+    """Returns a listening socket on the first free port among `binding.ports`. Raises OSError if none is free."""
     *others, last = binding.ports
     for port in others:
         with suppress(OSError):

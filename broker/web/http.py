@@ -88,7 +88,9 @@ Handler = Callable[[], HttpResponse | Awaitable[HttpResponse]]
 
 
 class QueryHandler(NamedTuple):
-    """A handler that takes the query's parameters. The values of a repeated one are joined with commas."""
+    """An HTTP handler that is called with the URL's query parameters. If a parameter is repeated, its values are joined
+    with commas.
+    """
 
     handle: Callable[[Mapping[str, str]], HttpResponse | Awaitable[HttpResponse]]
 

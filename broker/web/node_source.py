@@ -85,8 +85,8 @@ class NodeSource:
     async def directories(self, brokers: Set[int]) -> Mapping[int, Sequence[Directory]]:
         """Asks the brokers for the state of their log directories. A broker that does not respond is left out.
 
-        Stopping brokers are not asked, because their disks do not matter. No broker is asked if only dedicated
-        controllers stop, so that those need no credentials for the brokers.
+        The brokers that are about to stop are not asked, because their disks do not matter. If only dedicated
+        controllers are about to stop, no broker is asked, so that a controller needs no credentials for the brokers.
         """
         registered = self._image.cluster.brokers
         is_relevant = self._config.is_broker or not self._stopping.isdisjoint(registered)
@@ -112,8 +112,10 @@ class NodeSource:
         return endpoint
 
     async def _ask(self, node: int, endpoint: Endpoint) -> list[Directory] | None:
-        """Fetches a broker's health report and returns its log directories, or None if it does not respond. The
-        replicas can be many, so they are requested only if a directory is full or has failed.
+        """Fetches a broker's health report and returns its log directories, or None if it does not respond.
+
+        The list of replicas in each directory can be long, so it is requested only if a directory is full or has
+        failed.
         """
         environment, security = self._environment, self._node.security.to_brokers
         links = BrokerLinks(self._config, environment.clock, environment.random, security, on_attempt=None)

@@ -21,15 +21,14 @@ from broker.web.metrics.table import METRICS, Metric
 PER_SECOND: Final = "PerSec"
 PERCENT: Final = "Percent"
 IDLE_METER: Final = "RequestHandlerAvgIdlePercent"
-"""The one Kafka metric that is named as a percentage but is really the rate of a meter. Other percentages are
+"""The only Kafka metric that is named like a percentage but is really a meter's rate. All other percentages are
 gauges.
 """
 OF_SENSORS: Final = frozenset({"Produce", "Fetch", "Request", "ControllerMutation", "plugins"}) | {
     f"{copied}Replication" for copied in ("Leader", "Follower", "AlterLogDirs")
 }
-"""The MBean types that are Kafka sensors although their names have no hyphen.
-
-Other sensors are recognized by the hyphen.
+"""The MBean types that hold Kafka sensors, although they have no hyphen in their name. All other sensor types have one,
+like `socket-server-metrics`.
 """
 ALL, USUAL = "all", "usual"
 """The values of metrics.names."""
@@ -45,8 +44,10 @@ class Alias(NamedTuple):
 
 
 class _Bean(NamedTuple):
-    """A Kafka MBean: `kafka.GROUP:type=TYPE,name=NAME`. Sensors, whose types have hyphens, are attributes of one bean
-    per type."""
+    """A Kafka MBean: `kafka.GROUP:type=TYPE,name=NAME`.
+
+    Kafka's sensor metrics differ: all metrics of a type, such as `socket-server-metrics`, are attributes of one MBean.
+    """
 
     group: str
     type: str

@@ -174,9 +174,11 @@ async def _lag(
     committed: Iterable[tuple[int, int]],
     ends: Mapping[int, int],
 ) -> tuple[int, int | None]:
-    """Adds the offsets and the lag of a group in a topic, and returns the sums of both.
+    """Adds the committed offset and the lag of each partition of one group and topic to `columns`.
 
-    `ends` has the high watermarks of partitions that others lead, where they are known."""
+    Returns the sum of the offsets and the sum of the lags. The second is None if any partition's high watermark is
+    unknown. `ends` has the known high watermarks of the partitions that other brokers lead.
+    """
     replicas = node.broker.replicas
     offset_column, lag_column = columns
     _, topic = group_and_topic

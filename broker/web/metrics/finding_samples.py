@@ -1,4 +1,4 @@
-"""A broker's metrics for those findings of `doctor` that no metric of Apache Kafka shows."""
+"""Metrics for the problems that `doctor` reports, where Apache Kafka has no metric that shows them."""
 
 from __future__ import annotations
 

@@ -47,9 +47,9 @@ Make = Callable[[], Awaitable[tuple[list[bytes], float]]]
 
 
 class SharedPage:
-    """An expensive page that is built one at a time and shared by concurrent requests.
+    """An HTTP page that is expensive to build. Only one build runs at a time, and concurrent requests share its result.
 
-    The next build is delayed so that building takes at most a fifth of the time.
+    The next build is delayed so that building takes at most a fifth of the event loop's time.
     """
 
     def __init__(self, make: Make, clock: Clock, executor: Executor) -> None:

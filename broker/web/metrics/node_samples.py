@@ -59,8 +59,11 @@ class DiskSpace:
         self._pending: dict[str, asyncio.Future[Space]] = {}
 
     async def of(self, paths: Iterable[str]) -> dict[str, Space]:
-        """Returns the space of the directories whose disks respond. A disk with a pending query is not queried
-        again."""
+        """Returns the total and usable bytes of each log directory, by path.
+
+        A directory whose disk does not respond in time is left out. It is not queried again until the pending query has
+        returned.
+        """
         for path in paths:
             requested = self._pending.get(path)
             if requested is None or requested.done():

@@ -1,9 +1,9 @@
 """Renders the Prometheus page in time slices, without ever copying it as a whole.
 
-Samples become text early, because 10,000 partitions have several hundred thousand. A metric's lines are joined into
-blocks of a few hundred, which are written to the socket as they are. Aliases (`aliases.py`) reuse the same lines. Each
-slice works for a few milliseconds and then yields for as long. Samples beyond the page's size limit are dropped and
-counted.
+Samples are formatted as text right away, because 10,000 partitions have several hundred thousand samples. A metric's
+lines are joined into blocks of a few hundred, which are written to the socket as they are. Aliases (`aliases.py`) reuse
+the same lines. Each slice works for a few milliseconds and then yields for as long. Samples beyond the page's size
+limit are dropped and counted.
 """
 
 from __future__ import annotations
@@ -31,8 +31,8 @@ ALL_TOPICS: Final = ""
 """The value of the `topic` label that stands for the total over all topics."""
 
 _HISTOGRAM_STEP: Final = 8
-"""The step between the histogram buckets that are exposed. The exposed bounds grow by a factor of 4.3, starting at 10
-us.
+"""Only every Nth bucket of the internal duration histograms is exposed to Prometheus, and this is N. The exposed bounds
+start at 10 us, and grow by a factor of 4.3.
 """
 _HISTOGRAM_BUCKETS: Final = tuple(range(0, len(BOUNDS_S), _HISTOGRAM_STEP))
 _BOUND_TEXTS: Final = tuple(f"{BOUNDS_S[index]:.3g}" for index in _HISTOGRAM_BUCKETS)
@@ -92,7 +92,9 @@ class Samples:
         self._add(family, f"{family.head(labels)} {text_of(value)}\n", is_bounded=bool(labels))
 
     def columns(self, names: Iterable[str]) -> Columns:
-        """Returns several metrics as the columns of a table, for tables with many rows."""
+        """Returns a `Columns` for adding samples to several metrics at once. This is faster than `add` for metrics with
+        many label sets, such as one per partition.
+        """
         return Columns(self, [self._families[name] for name in names])
 
     def _add(self, family: _Family, line: str, *, is_bounded: bool) -> None:
@@ -139,7 +141,10 @@ class Columns:
             self.fold()
 
     def fold(self) -> None:
-        """Renders the rows column by column. Most columns have few distinct values."""
+        """Formats the buffered rows as text lines, and adds them to their metrics.
+
+        It works column by column, because most columns have few distinct values, and each is then formatted only once.
+        """
         if not self._rows:
             return
         for family, column in zip(self._families, zip(*self._rows, strict=True), strict=True):
@@ -151,7 +156,9 @@ class Columns:
 
 
 class _Family:
-    """The lines of a metric without its name, so that each alias can be prepended."""
+    """The sample lines of one metric. They are stored without the metric's name, so that they can be reused for each
+    alias.
+    """
 
     __slots__ = ("_blocks", "_metric", "_names", "lines", "name_count", "name_size")
 
@@ -210,7 +217,9 @@ def labels_text(names: Sequence[str], values: Sequence[str]) -> str:
 
 
 def partition_labels(names: Sequence[str], values: Sequence[str]) -> Callable[[int], str]:
-    """Returns a function that formats these labels followed by a partition."""
+    """Returns a function that formats a sample's labels for a partition number: the given labels, followed by
+    `partition`.
+    """
     return (labels_text(names, values)[:-1].replace("%", "%%") + ',partition="%d"}').__mod__
 
 

@@ -1,7 +1,7 @@
 """Recent rates, maxima and quantiles, derived from monotonic counters and their values at earlier scrapes.
 
-So the counting code needs no windows, and a node that is never scraped keeps no history. Counterpart: the decaying
-samples of Yammer's histograms, the windows of Kafka's rates.
+This way, the code that counts needs no time windows, and a node that is never scraped keeps no history. Counterpart:
+the decaying samples of Yammer's histograms, the windows of Kafka's rates.
 """
 
 from __future__ import annotations
@@ -18,7 +18,9 @@ RATE_WINDOW_S: Final = 60.0
 QUANTILE_WINDOW_S: Final = 300.0
 _QUANTILES: Final = tuple(float(text) for text in QUANTILES)
 _BETWEEN_S: Final = 15.0
-"""The minimum interval between stored values, regardless of the scrape rate."""
+"""The minimum interval between two stored values of a counter. It bounds the memory, however often the node is
+scraped.
+"""
 
 
 class RecentRate:

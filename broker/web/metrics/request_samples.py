@@ -116,7 +116,7 @@ async def request_samples(node: Node, samples: Samples, slices: Slices, earlier:
 
 
 def _add_api(samples: Samples, earlier: ScrapeHistory, name: str, lowest: int, all_stats: list[RequestStats]) -> None:
-    """Adds an API's samples if it has had a request, as in Kafka."""
+    """Adds the request metrics of one API. As in Kafka, an API that has never been called has no metrics."""
     prefix = "kafka_network_requestmetrics_"
     versions = [sum(counts) for counts in zip(*(stats.by_version for stats in all_stats), strict=True)]
     if not any(versions):

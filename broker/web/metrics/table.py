@@ -1,13 +1,13 @@
 """The table of all metrics, under the names that dashboards use.
 
 A metric is two lines: `name | type | labels | Kafka's own name, or its origin`, and below it, indented, the help text,
-which must make sense by itself. `topic?` is a label that the series for all topics together does not have. A test
-compares this table with the page of a running node.
+which must make sense by itself. The label `topic?` is optional: the series with the total over all topics omits it. A
+test compares this table with the page of a running node.
 
-The names of Kafka's own metrics are those that the JMX exporter's customary rules for Kafka make of its MBeans:
-`kafka.GROUP:type=TYPE,name=NAME` becomes `kafka_group_type_name`; a name ending in PerSec becomes a counter ending in
-`_total`; a Percent becomes `_percent`; a histogram becomes a gauge with a label `quantile`, and a count. Those of lag
-and offsets are kafka_exporter's. Where versions of Kafka or of the rules differ, one name is given.
+Kafka's own metrics are named as the JMX exporter's usual rules name the MBeans: `kafka.GROUP:type=TYPE,name=NAME`
+becomes `kafka_group_type_name`; a name ending in PerSec becomes a counter ending in `_total`; a Percent becomes
+`_percent`; a histogram becomes a gauge with a label `quantile`, and a count. The lag and offset metrics are named as in
+kafka_exporter. Where versions of Kafka or of the rules differ, one name is given.
 """
 
 from __future__ import annotations
@@ -672,7 +672,7 @@ class Metric(NamedTuple):
 
     @property
     def help(self) -> str:
-        """The documentation, with the type and name of Kafka's bean where it has one."""
+        """The metric's help text, followed by the type and name of its Kafka MBean if it has one."""
         return f"{self.documentation} ({self.origin})" if " " in self.origin else self.documentation
 
 
