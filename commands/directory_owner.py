@@ -23,8 +23,10 @@ from storage.remote.errors import StoreAccessError
 T = TypeVar("T")
 
 _PROGRAM: Final = (os.__file__, msgspec.__file__, __file__)
-"""Paths in the standard library, the dependencies and Barnabas. The owner must be able to read them, because modules
-are imported when they are first needed.
+"""Sample paths in the standard library, in the dependencies and in Barnabas.
+
+Before the process switches to a directory's owner, it checks that the owner can read these paths, because more modules
+are imported later.
 """
 
 

@@ -1,6 +1,6 @@
 """The examples at the end of each command's help.
 
-The ones that need only a new node work in this order, and a test runs them.
+A test runs, in the order listed here, all examples that need nothing but a new node.
 """
 
 from __future__ import annotations

@@ -28,10 +28,11 @@ ACLS_PER_REQUEST: Final = 10_000
 """The most ACLs that a controller accepts in one request."""
 _FIRST, _SECOND = sorted(MECHANISMS)
 HALF_CREATED: Final = {_FIRST: MIN_ITERATIONS + 1}
-"""The SCRAM iteration count, by mechanism, that marks a user whose creation was interrupted.
+"""The SCRAM iteration count that marks a user whose creation was interrupted, keyed by SCRAM mechanism.
 
-Creating a user takes one request per mechanism. The first mechanism gets an unusual iteration count, so that a later
-run can recognize the user and add the second. A user who was given only one mechanism on purpose is left alone.
+Creating a user takes one request per mechanism. The first request uses this unusual iteration count, so that a later
+run can recognize the half-created user and add the second mechanism. A user who was given only one mechanism on purpose
+has another count, and is left alone.
 """
 
 

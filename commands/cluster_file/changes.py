@@ -33,9 +33,15 @@ class Change(NamedTuple):
 @dataclass
 class Plan:
     withholds: bool = False
-    """Whether changes that need confirmation are left out of the plan's steps, and listed in `withheld` instead."""
+    """Whether to postpone changes that need confirmation.
+
+    If True, such a change is listed in `withheld` and gets no step.
+    """
     existed: frozenset[str] = frozenset()
-    """The digests of the file's users, ACLs and schemas that have existed in the cluster before (`history.py`)."""
+    """The digests that identify those users, ACLs and schemas of the file that the cluster has had at some time.
+
+    See `history.py`.
+    """
     missing: set[str] = field(default_factory=set)
     """The digests of the file's users, ACLs and schemas that the cluster lacks now."""
     changes: list[Change] = field(default_factory=list)
@@ -63,7 +69,7 @@ class Plan:
     def add_missing(self, digest: str, change: Change) -> bool:
         """Records the creation of a user, an ACL or a schema. Returns False if the change is withheld.
 
-        If the entry has existed before, creating it undoes a deletion, and so needs confirmation.
+        An entry that has existed before was deleted by somebody. Creating it again therefore needs confirmation.
         """
         self.missing.add(digest)
         return self.add(change._replace(risk=UNDOES_DELETION) if digest in self.existed else change)

@@ -46,7 +46,10 @@ STATE_KEYS: Final = frozenset(
         *("leader.replication.throttled.replicas", "follower.replication.throttled.replicas"),
     }
 )
-"""Settings in which a restore, a repair, a migration or a reassignment keeps its state."""
+"""The settings in which a restore, a repair, a migration or a reassignment stores its state.
+
+A cluster file may not declare them.
+"""
 TEXT_BYTES_MAX: Final = 32767
 """The maximum length of a string in Kafka's protocol, in bytes."""
 
@@ -70,10 +73,10 @@ class Subject(NamedTuple):
     level: Level | None
     references: dict[str, Subject]
     rank: float
-    """The sort key that decides in which order the schemas of one subject are registered, lowest first.
+    """The sort key for registering several schemas under one subject: the lowest rank is registered first.
 
-    A referenced schema uses the `version` in its reference, or 0 if there is none. A topic's own schema uses infinity,
-    so it is registered last.
+    A schema that another schema refers to has the `version` of that reference as its rank, or 0 if no version is given.
+    A topic's key or value schema has an infinite rank, so it is registered last.
     """
     file: str | None = None
 

@@ -1,7 +1,8 @@
-"""Reads a YAML file into values that keep their text as typed, and their line for error messages.
+"""Parses a YAML file into values that keep their original text and their line number.
 
-It uses only the library's parser. Its loaders would convert `no` and `010`, accept repeated keys, and expand aliases
-without a limit. No message quotes a line of the file, because it might hold a password.
+The module uses only the YAML library's parser, not its loaders. The loaders would convert `no` to False and `010` to 8,
+accept repeated keys, and expand aliases without a limit. Error messages never quote a line of the file, because the
+line might hold a password.
 
 The limits are 32 MB, 64 levels of nesting, and two million values with all aliases expanded.
 """
@@ -44,7 +45,7 @@ class Value(NamedTuple):
     """Whether the value is a YAML scalar without quotes."""
     size: int = 1
     hint: str = ""
-    """The likely cause of any error in this value, or in its key."""
+    """A hint to add to any error message about this value or its key. It names the likely cause of the error."""
 
     def error(self, problem: str) -> FileError:
         return FileError(f"{self.place}: {problem}{f' ({self.hint})' if self.hint else ''}")

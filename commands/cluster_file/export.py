@@ -1,6 +1,7 @@
 """Writes the cluster file of an existing cluster.
 
-Each entry is read back with the parser of `apply`. One that would not mean the same is left out, with a warning.
+Each exported entry is checked by parsing it as `barnabas apply` would. If parsing changes the entry's meaning, the
+entry is left out with a warning.
 """
 
 from __future__ import annotations
@@ -92,7 +93,7 @@ class Exporter:
     def _has_higher_static_minimum(self) -> bool:
         """Whether some broker's server.properties sets min.insync.replicas above 1.
 
-        A cluster-wide value of 1 is then a deliberate override.
+        If so, a cluster-wide dynamic value of 1 is a deliberate override, rather than just the default.
         """
         found = self._describe_brokers(["min.insync.replicas"])
         synonyms = (each for entries in found.values() for entry in entries for each in entry.synonyms)
@@ -194,8 +195,8 @@ class Exporter:
     def _number_references(self) -> None:
         """Adds a `version` to each schema reference whose subject is exported in several versions.
 
-        The numbers tell `apply` in which order to register the versions. Version -1 (the latest) becomes the highest
-        exported number.
+        The numbers tell `apply` in which order to register the versions. A reference to version -1 (the latest) gets
+        the highest exported version number.
         """
         for subject, version, content in self._references:
             if len(versions := self._versions[subject]) > 1:
@@ -277,8 +278,9 @@ def _filled(content: dict[str, Any]) -> dict[str, object]:
 
 class _Dumper(yaml.SafeDumper):
     def represent_text(self, text: str) -> yaml.ScalarNode:
-        """Chooses the YAML style for a string: double quotes if it has control characters, since only they allow
-        escapes.
+        """Chooses the YAML style for a string.
+
+        A string with control characters gets double quotes, the only style that allows escapes.
         """
         style = None if text.isprintable() else "|" if text.replace("\n", "").isprintable() else '"'
         return self.represent_scalar("tag:yaml.org,2002:str", text, style)

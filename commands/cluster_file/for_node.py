@@ -1,7 +1,8 @@
 """The child process that applies a node's cluster file. `broker/process/cluster_file.py` starts it.
 
-With each request, the node passes a connection that has the node's own permissions. So the file can be applied before
-any user or ACL exists, and even if the node's advertised addresses are unreachable.
+With each request to apply the file, the node passes this process an open connection that has the node's own
+permissions. So the file can be applied before any user or ACL exists, and even if the node's advertised addresses are
+unreachable.
 """
 
 from __future__ import annotations
@@ -70,9 +71,10 @@ def _attempt(request: ApplyRequest, connected: socket.socket) -> ApplyReport:
 
 
 def _possible_keys(file: str) -> list[str]:
-    """Guesses the topic names in an invalid cluster file: all words that begin a line or precede a colon.
+    """Guesses which topics a cluster file declares, when the file cannot be parsed.
 
-    Other words are left out, because naming a topic in an ACL does not declare that topic.
+    Returns every word that could be a YAML key, because it begins a line or precedes a colon. Other words are left out:
+    a topic that is only mentioned in an ACL, for example, is not declared.
     """
     try:
         with open(file, encoding="utf-8", errors="replace") as source:
@@ -188,7 +190,10 @@ class NodeGoneError(Exception):
 
 
 class _NodeClient(Client):
-    """Sends every request to the node, which forwards those for the controller and for other brokers."""
+    """A client that sends every request to the local node.
+
+    The node forwards the requests that are meant for the controller or for another broker.
+    """
 
     def __init__(self, connected: socket.socket, node_id: int) -> None:
         super().__init__([NODE])

@@ -18,8 +18,8 @@ from commands.cluster_file.declarations import Acls, Declarations, Subject, User
 DIGESTS_MAX: Final = 3500
 """The most digests that fit into the broker setting that stores the history.
 
-For a file with more entries, one digest of the whole file is stored in place of the rest. That digest stops matching
-when any entry changes.
+If a cluster file has more entries than this, the excess entries are represented by a single digest of the whole file.
+Editing any entry changes that digest.
 """
 
 
@@ -48,8 +48,8 @@ class History:
 def user_digest(name: str, user: User) -> str:
     """Returns the digest that identifies a declared user in the history.
 
-    The digest ignores which file or variable holds the password. Otherwise, moving a leaked password to another file
-    would create the deleted user again.
+    The digest ignores which file or variable holds the password. Otherwise, a user who was deleted because of a leaked
+    password would be created again as soon as the password is moved to another file.
     """
     return _digest("user", name, user.mechanisms)
 

@@ -1,4 +1,7 @@
-"""Finds the settings that topics inherit from the brokers' own files, which another cluster will not have."""
+"""Finds the settings that topics inherit from the brokers' server.properties.
+
+A cluster that is created from an exported cluster file would lack these settings.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,10 @@ class InheritedSettings:
         self._stopped: set[int] = set()
 
     def retention_of(self, topic: Topic) -> dict[str, str]:
-        """Returns the retention settings that the topic inherits from the brokers' files, except Kafka's defaults."""
+        """Returns the retention settings that the topic inherits from the brokers' server.properties.
+
+        Values that equal Kafka's defaults are left out.
+        """
         replicas = {broker for each in topic.partitions for broker in each.replicas}
         self._stopped |= replicas - self._configs.keys()
         values: dict[str, set[str]] = {}

@@ -72,9 +72,11 @@ class SubjectPlanner:
                 self._check_stays_latest(latest)
 
     def _prefetch(self, subject: Subject) -> bool:
-        """Caches the registry's responses about a subject. Returns False if the registry rejects a request.
+        """Fetches and caches what planning will need to know about a subject. Returns False if the registry rejects a
+        request.
 
-        Planning later meets the same error, and reports it with its place in the file.
+        The error is not reported here. Planning repeats the request later, and reports the error with its line in the
+        file.
         """
         try:
             self._fill_caches(subject)
@@ -85,8 +87,9 @@ class SubjectPlanner:
         return True
 
     def _fill_caches(self, subject: Subject) -> int | None:
-        """Makes and caches the registry requests that `_resolve` will need. Returns the schema's version, if
-        registered.
+        """Sends the registry requests that `_resolve` will need, and caches the responses.
+
+        Returns the schema's version, or None if it is not registered.
         """
         name = subject.name
         is_new_level = subject.level is not None and self._level_of(name) != subject.level
@@ -145,7 +148,10 @@ class SubjectPlanner:
         return None if found is None else found.version
 
     def _resolve(self, subject: Subject) -> _Planned:
-        """Plans the registration of a schema, after its references and the older versions of its subject."""
+        """Plans the registration of a schema.
+
+        The schemas that it refers to, and older versions of its subject, are planned first.
+        """
         is_new_level = self._change_level(subject)
         key = _identity(subject)
         if key not in self._started:

@@ -30,16 +30,21 @@ CLUSTER: Final = Resource(BROKER, "")
 POLICY: Final = "cleanup.policy"
 DELETES: Final = "deletes records"
 MAY_DELETE: Final = "may delete records"
-"""The warning for a change that might delete records, when an unreachable broker's defaults would decide that."""
+"""The warning for a change whose effect is uncertain: whether it deletes records depends on the default settings of a
+broker that is unreachable.
+"""
 _LIMITS: Final = {
     "retention.ms": "delete",
     "retention.bytes": "delete",
     "delete.retention.ms": "compact",
     "min.compaction.lag.ms": "compact",
 }
-"""The topic settings that delete records when lowered, each with the cleanup policy under which it does so."""
+"""The topic settings that can delete records when they are lowered.
+
+Each maps to the cleanup.policy under which the setting takes effect.
+"""
 _SWITCHES: Final = {"remote.storage.enable": "false", "unclean.leader.election.enable": "true"}
-"""The topic settings that can delete records when switched, each with the dangerous value."""
+"""The boolean topic settings that can delete records when they are changed. Each maps to its dangerous value."""
 RETENTION_KEYS: Final = (POLICY, *_LIMITS)
 _RISKY_KEYS: Final = (*RETENTION_KEYS, *_SWITCHES)
 _TOPIC_KEY_OF: Final = {each.name: key for key in _RISKY_KEYS for each in TOPIC_SYNONYMS.get(key, ())[:1]}
@@ -58,8 +63,9 @@ class BrokerUnavailableError(ClientError):
 
 
 def deletes_records(key: str, new: str, config: Config, new_policy: str) -> bool:
-    """Whether setting `key` to `new` can delete records of a topic with `config`. An unknown old value counts as a
-    risk.
+    """Whether changing the setting `key` to `new` can delete records of a topic whose current settings are `config`.
+
+    Returns True if the current value is unknown.
     """
     if key not in _RISKY_KEYS:
         return False
@@ -93,9 +99,10 @@ def retention_part(client: Client, wanted: Declarations) -> Declarations:
 
 
 def _configs_that_keep_most(config: Config) -> Iterator[Config]:
-    """Yields worst-case guesses at a topic's settings on an unreachable broker.
+    """Yields guesses at a topic's settings on an unreachable broker, to judge the risk of a change.
 
-    Each guess assumes that the broker's own defaults keep as many records as possible.
+    Each guess assumes that the broker's own defaults retain as many records as possible. That is the worst case,
+    because a change then deletes the most.
     """
     own = {key for key, entry in config.items() if SOURCES.get(entry.config_source) not in ("topic", "cluster")}
     for policy in ("", "compact,delete"):
@@ -108,8 +115,9 @@ def _words(text: str) -> set[str]:
 
 
 def replica_counts(client: Client, topics: Iterable[Topic]) -> dict[str, set[int]]:
-    """Returns the distinct replica counts of each topic's partitions. A moving partition counts with its target
-    replicas.
+    """Returns, by topic name, the set of replication factors that the topic's partitions have.
+
+    For a partition that is being reassigned, its target replicas are counted.
     """
     leaving = {key: len(each.removing) for key, each in reassignments_if_available(client).items()}
     return {
@@ -253,8 +261,8 @@ class TopicPlanner:
     ) -> Steps:
         """Asks the cluster to validate the new `values` of a resource, and returns the step that sets them.
 
-        `given` holds settings that earlier steps will have made by then. They are validated together with `values`, but
-        this step does not set them.
+        `given` holds the settings that earlier steps of the plan will have changed by the time this step runs. They are
+        validated together with `values`, but this step does not set them.
         """
         if not values:
             return []
@@ -286,10 +294,11 @@ class TopicPlanner:
         return True
 
     def _create_topics(self, names: Sequence[str], defaults: Mapping[str, str]) -> Steps:
-        """Plans the creation of topics, and returns the step to run after the new cluster `defaults` are set.
+        """Plans the creation of topics. Returns the step that creates them, which must run after the new cluster-wide
+        `defaults` are set.
 
-        A topic that is valid only with the old defaults gets an earlier step, so that it exists before the defaults
-        change.
+        A topic whose settings conflict with the new defaults is created earlier instead, by a step that is added
+        directly to the plan.
         """
         new = []
         for name in names:

@@ -36,10 +36,11 @@ def add_action(
     has_rows: bool = True,
     asks: bool = False,
 ) -> argparse.ArgumentParser:
-    """Adds an action with the common options, and returns its parser.
+    """Adds an action, such as `create` in `barnabas topic create`, with the common options. Returns the action's
+    parser.
 
-    `text` is its help. `asks` adds --yes for an action that asks for confirmation. `run` reports conflicting options
-    with `usage_error`.
+    `run` implements the action, and `text` is its help. `asks` adds --yes, for an action that asks for confirmation. If
+    `run` finds conflicting options, it should call `usage_error`.
     """
     parser = actions.add_parser(name, help=text, aliases=aliases, description=f"{text[0].upper()}{text[1:]}.")
     add_common(parser, is_again=True)
@@ -58,7 +59,10 @@ def usage_error(options: argparse.Namespace, problem: str) -> NoReturn:
 
 
 def wanted_states(options: argparse.Namespace, known: Sequence[str]) -> set[str]:
-    """Returns the values of --state in lower case. A newer cluster may have more states than `known`."""
+    """Returns the values of --state in lower case.
+
+    A state that is not in `known` only causes a warning, because a newer cluster may have more states.
+    """
     wanted = {state.lower() for state in options.state}
     for state in sorted(wanted - {each.lower() for each in known}):
         warn(f"--state {state} may match nothing: the known states are {', '.join(known)}")
@@ -89,9 +93,9 @@ def _completer(kind: str) -> Callable[..., list[str]]:
 
 
 def add_common(parser: argparse.ArgumentParser, *, is_again: bool = False) -> None:
-    """Adds the connection and output options that every command that prints rows has.
+    """Adds the connection and output options that are common to all commands that print rows.
 
-    `is_again` means that the parent parser has them too, so they may come before or after the action.
+    Pass `is_again` if the parent parser has these options too. The user may then give them before or after the action.
     """
     add_cluster(parser, is_again=is_again)
     add_output_mode(parser, is_again=is_again)

@@ -105,9 +105,10 @@ def add(parser: argparse.ArgumentParser) -> None:
 def _opened(
     options: argparse.Namespace, config: NodeConfig | None = None
 ) -> Iterator[tuple[ObjectStore, Chain, PointHeader]]:
-    """Opens the backup at `options.url`, and yields its store, its chain and the header of its newest point.
+    """Opens the backup at `options.url`. Yields the object store, the chain of backup points, and the header of the
+    newest backup point.
 
-    Errors of the backup become ClientError.
+    Errors in reading the backup are raised as ClientError.
     """
     from restore.errors import RestoreError
     from restore.store_access import open_retrying_backup

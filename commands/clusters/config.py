@@ -27,7 +27,10 @@ KINDS: Final = {
     "group": ("GROUP", "a group"),
     "client-metrics": ("NAME", "a client metrics subscription"),
 }
-"""The kinds of resources, with the metavar and help of their names. `cluster` is the default of all brokers."""
+"""The kinds of resources that have settings, each with the metavar and the help text for a resource's name.
+
+The kind `cluster` stands for the default settings of all brokers.
+"""
 
 
 def add(parser: argparse.ArgumentParser) -> None:
@@ -123,7 +126,8 @@ def _risks_for_internal_topic(kind: str, name: str, settings: dict[str, str]) ->
 def _check_keys(kind: str, keys: Iterable[str]) -> None:
     """Raises UnknownNameError for a config key that Apache Kafka does not have.
 
-    The cluster does not catch typos: it sets any broker key, which may belong to a plug-in, and it removes any key.
+    The cluster would not catch a typo. It accepts any key for a broker, since the key may belong to a plug-in, and it
+    accepts the removal of any key.
     """
     known = known_keys(kind)
     for key in keys:
@@ -145,8 +149,8 @@ _TYPES: Final = {
 def _resolve_resources(client: Client, kind: str, name: str) -> list[Resource]:
     """Returns the config resources that a name or pattern matches.
 
-    A group or metrics subscription is accepted by name even if it does not exist, since it can have settings before
-    that.
+    The name of a group or of a metrics subscription is accepted even if no such resource exists, because settings can
+    be stored for it in advance.
     """
     if kind == "cluster" or (kind in ("group", "client-metrics") and not is_pattern(name)):
         return [Resource(_TYPES[kind], name)]

@@ -1,4 +1,6 @@
-"""`barnabas doctor --watch`: checks at an interval, and passes the messages to the receivers."""
+"""`barnabas doctor --watch`: checks the cluster periodically, and sends notifications to alert receivers such as
+webhooks.
+"""
 
 from __future__ import annotations
 
@@ -106,7 +108,8 @@ def _read_senders(options: argparse.Namespace) -> dict[str, Callable[[Notificati
 def _add_variable(receivers: list[str], option: str) -> list[str]:
     """Returns `receivers` plus the alert receiver in the environment variable BARNABAS_WATCH_<OPTION>, if it is set.
 
-    Both are used, so that a receiver on the command line does not replace the one that `barnabas init` configured.
+    The variable applies in addition to the command line. So giving a receiver as an option does not disable the
+    receiver that `barnabas init` has put into the environment.
     """
     value = os.environ.get(f"BARNABAS_WATCH_{option.upper()}", "").strip()
     return [*receivers, value] if value and value not in receivers else receivers

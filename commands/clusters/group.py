@@ -130,7 +130,10 @@ def _run_list(options: argparse.Namespace) -> int:
 
 
 def _lag_text(row: Row) -> str:
-    """Returns a group's total lag as table text, which says so if the lag of some partitions is unknown."""
+    """Formats a group's total lag for a table.
+
+    If the lag of some partitions is unknown, the text reads `at least N`.
+    """
     if row["lag_is_whole"]:
         return str(row["lag"])
     partitions = row["partitions"]
@@ -418,8 +421,8 @@ def _find_groups(
 ) -> dict[str, Listing]:
     """Returns the groups that match names and patterns, or all groups if `names` is empty.
 
-    A group that consumes no topics, such as Kafka Connect's, matches only its exact name, unless `with_others` is set.
-    With a `reader`, groups whose coordinator is unavailable are skipped.
+    Patterns skip groups that consume no topics, such as Kafka Connect's, unless `with_others` is set. An exact name
+    always matches. If a `reader` is given, groups whose coordinator is unavailable are skipped.
     """
     listed = list_all_groups(client) if reader is None else reader.groups()
     if reader is None and not (names and {*names} <= {each.id for each in listed}):

@@ -1,4 +1,6 @@
-"""The fields and columns in which `group list` and `group describe` show lag in time."""
+"""The output fields and table columns for time lag (how long records have been waiting) in `group list` and `group
+describe`.
+"""
 
 from __future__ import annotations
 

@@ -1,10 +1,11 @@
 """`barnabas group replay`: sends the dead letters of a share group back to their source topics.
 
-A dead letter names its source topic, but not the topic id. So if the topic was deleted and created again, the source
-offset may hold an unrelated record. Replay detects this by comparing that record with the copy in the dead letter. If
-the letter has no copy, the record counts as unrelated only if it is over an hour newer than the letter.
+A dead letter names its source topic and offset, but not the topic id. So if the topic was deleted and created again,
+that offset may now hold an unrelated record. Replay detects this by comparing the record at the offset with the copy in
+the dead letter. If the dead letter contains no copy, timestamps decide: a record that is over an hour newer than the
+dead letter is unrelated.
 
-After an interrupted run, the next run may send up to 200 letters a second time.
+After an interrupted run, the next run may send up to 200 dead letters a second time.
 """
 
 from __future__ import annotations

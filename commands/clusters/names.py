@@ -22,9 +22,10 @@ _TIMEOUT_S: Final = 1.0
 def names_of(kind: str, options: argparse.Namespace) -> list[str]:
     """Returns the cluster's names of one kind, such as topics, for shell completion.
 
-    The list is empty after an error or a slow response. The command itself reports errors when it runs.
+    Returns an empty list if the cluster responds with an error, or too slowly. No error is printed, because the command
+    will report it when it runs.
 
-    The process exits without waiting for the background thread.
+    The names are fetched on a background thread, which does not keep the process from exiting.
     """
     found: list[str] = []
 

@@ -41,8 +41,9 @@ _PUBLIC_KEYS: Final = (
     ".bytes",
     ".size",
 )
-"""The suffixes of client property keys whose values may be shown. Other keys that brokers do not know count as
-secrets.
+"""The suffixes of client property keys whose values are safe to print.
+
+They are listed because any key that is not a known broker setting is otherwise hidden as a secret.
 """
 
 

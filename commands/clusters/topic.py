@@ -301,7 +301,7 @@ def _run_alter(options: argparse.Namespace) -> int:
 
 
 def _list_new_partitions(client: Client, names: Collection[str], count: int | None) -> dict[str, range]:
-    """Returns the numbers of the partitions that each topic gets if it grows to `count`."""
+    """Returns, by topic name, the partition numbers that would be added if each topic grew to `count` partitions."""
     if count is None:
         return {}
     topics = [each for each in all_topics(client) if each.name in names]
@@ -336,8 +336,9 @@ def _warn_of_internal(names: Sequence[str]) -> None:
 
 
 def _record_count_text(client: Client, names: Sequence[str]) -> str:
-    """Returns a text such as `120 records` for the topics. It counts offsets, so compacted topics have fewer
-    records.
+    """Returns a text such as `120 records` for the topics.
+
+    The number is computed from offsets, so it is too high for compacted topics.
     """
     from client.offsets import EARLIEST, LATEST, leaders, list_offsets
 
@@ -401,7 +402,7 @@ def _run_trim(options: argparse.Namespace) -> int:
 
 
 class _Timestamp(int):
-    """Milliseconds since 1970, as opposed to a plain int, which is an offset."""
+    """A timestamp in milliseconds since 1970. The class distinguishes timestamps from offsets, which are plain ints."""
 
 
 def _parse_before(options: argparse.Namespace) -> int | _Timestamp | None:
@@ -461,7 +462,8 @@ def _run_verify(options: argparse.Namespace) -> int:
 
 
 def _find_topics(client: Client, wanted: Sequence[str], *, if_exists: bool = False) -> list[str]:
-    """Returns the topics that match names and patterns; without any, all but the internal ones.
+    """Returns the topics that match the names and patterns in `wanted`. If `wanted` is empty, returns all topics except
+    the internal ones.
 
     Raises UnknownNameError for a missing topic, unless `if_exists` is set.
     """

@@ -1,7 +1,8 @@
-"""`barnabas topic accept`: stops reporting topics that are intentionally less durable than their cluster.
+"""`barnabas topic accept`: marks topics as intentionally less durable than the cluster's defaults, so that `doctor`
+stops warning about them.
 
-The accepted topics are stored in a cluster-wide setting. So `doctor --watch` sees the same list on every machine, and
-applications cannot change it.
+The list of accepted topics is stored in a cluster-wide setting. So `doctor --watch` sees the same list on every
+machine, and applications cannot change the list.
 """
 
 from __future__ import annotations

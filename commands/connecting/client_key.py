@@ -1,4 +1,4 @@
-"""Chooses a TLS client key for librdkafka, which takes only one, from a key store that has several."""
+"""Chooses one TLS client key from a key store that has several, because librdkafka accepts only one key."""
 
 from __future__ import annotations
 
@@ -17,7 +17,11 @@ HANDSHAKE_S: Final = 10.0
 
 
 def key_for_cluster(properties: Mapping[str, str], stores: Stores) -> KeyEntry | None:
-    """Returns the key that a handshake with a bootstrap server selects, or the first if none responds."""
+    """Returns the client key to use for this cluster.
+
+    A trial TLS handshake with a bootstrap server selects the key. If no server responds, the key store's first key is
+    returned.
+    """
     context = client_context(properties, stores)
     for address in map(resolve_override, parse_addresses(properties["bootstrap.servers"])):
         with (

@@ -47,9 +47,11 @@ def key_values(texts: Sequence[str]) -> dict[str, str]:
 
 
 def client_properties(*files: str, servers: str | None = None, of_controllers: bool = False) -> dict[str, str]:
-    """Returns the properties of a client. Later files override earlier ones, and all override KAFKA_OPTS.
+    """Reads a client's properties from `files` and KAFKA_OPTS. Later files override earlier ones, and all files
+    override KAFKA_OPTS.
 
-    A node's server.properties is accepted too; `servers` then selects its listener.
+    A file may also be a node's server.properties. The client's properties are then derived from the node's listener
+    that matches the addresses in `servers`.
     """
     from config.java_options import client_java_options
 
@@ -65,9 +67,9 @@ def client_properties(*files: str, servers: str | None = None, of_controllers: b
 
 
 def node_file(file: str) -> NodeFile | None:
-    """Returns a properties file as a node's configuration, or None if it is a client's configuration.
+    """Returns the parsed file if it is a node's server.properties, or None if it holds a client's properties.
 
-    Raises ClientError for a generated file of another format.
+    Raises ClientError if the file is in another format that `barnabas client` writes, such as environment variables.
     """
     properties = read_properties(file)
     check_java_format(file, properties.keys())

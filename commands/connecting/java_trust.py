@@ -58,7 +58,9 @@ def _make_verify_callback(trusted: frozenset[bytes]) -> Callable[..., int]:
     """Returns the verification callback. OpenSSL calls it for each error in a chain, and then for each certificate from
     the CA down to the broker's, having verified that each is signed by the previous one."""
     unknown: set[int] = set()
-    """The threads that are verifying a chain and have not yet seen a trusted certificate."""
+    """The ids of the threads that are verifying a certificate chain, and have not yet found a trusted certificate in
+    it.
+    """
 
     def verify(_client: int, node: bytes, _id: int, problem: Any, depth: int, start: int, size: int, *_: object) -> int:
         certificate, thread = ctypes.string_at(start, size), threading.get_native_id()

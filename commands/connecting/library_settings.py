@@ -88,7 +88,8 @@ _PARTITIONER: Final = "partitioner.class"
 _LIBRARY_PARTITIONER: Final = "partitioner"
 """The name of librdkafka's `partitioner` property.
 
-Users may set it to place keys as librdkafka producers do, which hash keys differently from Java producers.
+librdkafka and Java hash keys differently. Users can set this property to send each key to the same partition as their
+librdkafka producers do.
 """
 _ROUND_ROBIN: Final = "org.apache.kafka.clients.producer.RoundRobinPartitioner"
 _LEVELS: Final = tuple(f"compression.{codec}.level" for codec in ("gzip", "lz4", "zstd"))
@@ -99,14 +100,20 @@ _REFUSED: Final = {
     **dict.fromkeys(_CLASSES, "Java classes cannot be loaded"),
     "transactional.id": "records are written without transactions",
 }
-"""The unsupported Java properties that are rejected, each with the reason. Ignoring them would change the records."""
+"""The Java properties that cause an error, each with the reason why it is unsupported.
+
+They cannot simply be ignored, because the records would then differ from what the user asked for.
+"""
 _WITHOUT_EFFECT: Final = (
     *("auto.include.jmx.reporter", "bootstrap.resolve.timeout.ms", "buffer.memory.", "default.api.timeout.ms"),
     *("enable.metrics.push", "exclude.internal.topics", "internal.", "key.deserializer", "key.serializer"),
     *("max.block.ms", "max.poll.records", "metadata.", "metric.reporters", "metrics.", "partitioner."),
     *("share.", "socket.connection.setup.timeout.max.ms", "transaction.", "value.deserializer", "value.serializer"),
 )
-"""Prefixes of properties that have no counterpart and do not affect a command's output or records."""
+"""The prefixes of Java properties that are ignored.
+
+They have no counterpart in librdkafka, and do not affect a command's output or records.
+"""
 _OF_SECURITY: Final = ("ssl.", "sasl.", "security.", "java.", "javax.net.ssl.", "org.apache.kafka.")
 _IDEMPOTENT_IN_FLIGHT: Final = 5
 _MESSAGE_BYTES: Final = 1_000_000

@@ -1,7 +1,8 @@
 """Configures librdkafka (confluent-kafka) from the properties of Kafka's Java clients.
 
-It is an optional dependency, imported on demand. Java's names are translated, and Java's defaults apply where users
-would notice: keys go to the same partitions, and the isolation level is read_uncommitted.
+confluent-kafka is an optional dependency, and is imported on demand. Java's property names are translated. Java's
+defaults replace librdkafka's where users would notice a difference: keys go to the same partitions as with Java, and
+the isolation level is read_uncommitted.
 """
 
 from __future__ import annotations
@@ -34,8 +35,10 @@ _printed_warnings: Final[set[str]] = set()
 _NOT_LET_IN: Final = re.compile(
     r"SASL authentication error: (?!Local: )|mechanism handshake failed: Broker: |certificate verify failed| alert "
 )
-"""librdkafka's texts for rejected credentials or certificates. The error codes do not suffice, because a disconnect
-during the handshake has the same ones."""
+"""Matches librdkafka's error texts for rejected credentials or certificates.
+
+Error codes cannot identify a rejection, because a plain disconnect during the handshake has the same codes.
+"""
 
 
 def library() -> ModuleType:
@@ -144,8 +147,11 @@ def warn(error: object) -> None:
 
 
 def warn_of_wrong_address(properties: Mapping[str, str], group: str | None = None) -> None:
-    """Warns at once if no broker is reachable at its advertised address. librdkafka reports a silent port only after
-    ten seconds, and without the cause. With `group`, it also warns if that group cannot get a coordinator."""
+    """Warns immediately if no broker is reachable at its advertised address.
+
+    librdkafka would report an unresponsive address only after ten seconds, and without the cause. If `group` is given,
+    this function also warns if that group cannot get a coordinator.
+    """
     try:
         settings = settings_of(properties, Settings(keeps_trying=True))
         with Client(parse_addresses(properties["bootstrap.servers"]), settings, warn=warn) as client:

@@ -1,6 +1,8 @@
-"""Detects files from `barnabas client` that parse as properties, but are not a Java client's configuration. Pure.
+"""Detects a --command-config file that is in the wrong format. Pure.
 
-Such a file would set no address or no login, and the command would connect to another cluster or fail obscurely.
+`barnabas client` writes connection settings in several formats, such as environment variables. Some of these files
+parse as properties, but lack the keys of a Java client. With such a file, a command would have no address or no login,
+and so would connect to another cluster or fail with an obscure error.
 """
 
 from __future__ import annotations
@@ -18,14 +20,17 @@ _FORMATS: Final = {
     "only a user's name and password": {"cluster.id", "username", "password"},
     "only a certificate": {"-----BEGIN", "-----END"},
 }
-"""The typical keys of each non-Java file format. Keys identify a format, because users rename and edit the files."""
+"""The typical keys of each file format other than a Java client's properties, by the format's description.
+
+Formats are recognized by their keys, because users rename and edit the files.
+"""
 _JAVA_KEYS: Final = {"bootstrap.servers", "security.protocol", "schema.registry.url", "process.roles"}
 
 
 def check_java_format(file: str, keys: Set[str]) -> None:
     """Raises ClientError if `keys` show that the file is in another format than a Java client's properties.
 
-    A file passes if the user has added a Java client's connection settings to it.
+    A file is always accepted if it has a Java client's connection settings, whatever else it contains.
     """
     if not keys.isdisjoint(_JAVA_KEYS):
         return

@@ -3,8 +3,9 @@
 In order of precedence, the sources are: options, environment variables, the profile, the admin.properties that
 `barnabas init` wrote, and localhost:9092.
 
-Profiles and admin.properties are called *saved connections*. A command uses them without being asked to, so it sends
-their credentials only to the addresses in the same file.
+Profiles and admin.properties are called *saved connections*. A command may use a saved connection without the user
+asking for it. To be safe, the credentials of a saved connection are therefore sent only to the addresses in the same
+file.
 """
 
 from __future__ import annotations
@@ -45,7 +46,7 @@ class Target(NamedTuple):
     config: str | None = None
     """The path of the client's properties."""
     registry: str | None = None
-    """The registry's address from an option or a variable."""
+    """The URL of the schema registry, if an option or an environment variable gives one."""
     saved_as: str | None = None
     """If `config` is a saved connection, its description for messages, such as `profile staging`."""
     hint: str | None = None
@@ -144,7 +145,10 @@ def selected_profile() -> str | None:
 
 
 def _named_profile(name: str, given: Target) -> Target:
-    """Returns the target for `--profile NAME`, which, as an option, overrides all environment variables."""
+    """Returns the target for `--profile NAME`.
+
+    The profile overrides all environment variables, because options take precedence over them.
+    """
     if given.config is not None:
         raise ClientError("Give either --profile or --command-config: a profile is such a file")
     saved = _profile(name)

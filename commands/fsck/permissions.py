@@ -1,7 +1,7 @@
 """Checks that the owner of a log directory can read and write everything in it.
 
-Starting the node as another user, often root, leaves files that the owner cannot open. A repair by root does the same,
-so it also ends with this check.
+If the node was ever started as another user, often root, it has left files that the owner cannot open. A repair that
+runs as root can leave such files too, so `fsck --repair` ends with this check.
 """
 
 from __future__ import annotations

@@ -1,11 +1,15 @@
-"""Checks that an older release can replace this one, since the older one cannot know which features it lacks.
+"""Checks whether it is safe to replace this release with an older one.
+
+The checks come from this release, because an older release cannot know which features it lacks.
 
 Usage: `PYTHON -I THIS_FILE PREFIX [--warn]`.
 
-The older release's Python runs this file, because this release may be broken. So the file imports only the standard
-library, and finds the settings by their text. `barnabas-rollback` contains its source. Each package also ships this
-file as `CHECKS_FILE`. When an older package is installed over a newer release, it runs the newer release's copy. Other
-releases depend on that name, the command line and the exit code.
+The file is run by the older release's Python, because this release may be broken. So the file imports only the standard
+library, and finds settings by searching the text of the configuration files.
+
+There are two ways in which it gets run. The script `barnabas-rollback` contains its source. And each package ships it
+as `CHECKS_FILE`, which the installer of an older package runs before it replaces this release. Other releases depend on
+that file name, on the command line and on the exit code.
 """
 
 from __future__ import annotations
@@ -37,7 +41,10 @@ _SIZE_MAX: Final = 1 << 20
 
 
 def check(prefix: Path, *, warns_of_levels: bool) -> None:
-    """Exits with a message if the release whose Python runs this check cannot safely replace the one in `prefix`."""
+    """Exits with an error message if the release installed in `prefix` cannot safely be replaced by the older release.
+
+    The older release is the one whose Python is running this function.
+    """
     units = _find_units(prefix)
     if not _reads_encrypted_backup():
         for file in _list_settings_files(prefix, units):

@@ -61,7 +61,9 @@ def run(options: argparse.Namespace) -> None:
 
 
 def _find_environment(releases: Releases, node: LocalNode) -> Path | None:
-    """Returns the virtual environment that the services or the command run from."""
+    """Returns the Python virtual environment from which the systemd services or the `barnabas` command run, or None if
+    they use none.
+    """
     programs = [Path(each) for each in map(find_python, node.units.values()) if each is not None]
     programs += [releases.command, releases.locate_python(VENV), *(each.resolve() for each in releases.links)]
     for program in programs:
@@ -81,7 +83,7 @@ def _check_nothing_is_overwritten(releases: Releases, environment: Path | None) 
 def _run_downgrade_checks(releases: Releases) -> None:
     """Runs the installed release's downgrade checks against this release, and raises SetupError if they fail.
 
-    Only the installed release knows which of its features this one may lack. 0.5.0 has no checks.
+    Only the installed release knows which of its features this release may lack. Release 0.5.0 has no downgrade checks.
     """
     checks = releases.current / CHECKS_FILE
     if checks.exists():
@@ -112,8 +114,9 @@ def _check_program(program: Path, releases: Releases, node: LocalNode) -> None:
 
 
 def _plan_edits(releases: Releases, node: LocalNode) -> tuple[list[FileEdit], list[str]]:
-    """Returns the file edits of an upgrade, and lines that describe them. Units come first, as they may name the old
-    program.
+    """Returns the edits that an upgrade makes to configuration files, and lines that describe the edits to the user.
+
+    Edits of systemd units come first, because a unit may still point to the old program.
     """
     values: dict[Path, dict[str, str | None]] = {}
     description = []

@@ -30,8 +30,9 @@ _STOP_ADVICE: Final = "To accept an outage, first stop the node: sudo systemctl 
 
 
 class LocalNode:
-    """The node that systemd runs on this machine. Creating it locks the installation and its settings until the process
-    ends.
+    """The node that systemd runs on this machine.
+
+    Creating this object locks the installation and its settings until the process exits.
     """
 
     def __init__(self, releases: Releases) -> None:
@@ -60,8 +61,8 @@ class LocalNode:
     def plan_stop_check(self, plan: Plan, timeout_s: float) -> str | None:
         """Adds a step to the plan that waits until the node can stop safely.
 
-        If stopping the node causes an outage even in a healthy cluster, returns a description for the user to confirm.
-        Otherwise returns None.
+        Some nodes cannot stop without an outage even when the cluster is healthy. For such a node, returns a
+        description of the outage, for the user to confirm. Otherwise returns None.
         """
         if not self.has_key:
             raise SetupError(

@@ -1,4 +1,7 @@
-"""Finds the processes that run from a folder. Python loads code at any time, so their files must stay."""
+"""Finds the processes that are running from a folder.
+
+Such a folder must not be deleted, because Python may import more code from it at any time.
+"""
 
 from __future__ import annotations
 

@@ -38,17 +38,20 @@ LINK_FOLDER: Final = Path("/usr/local/bin")
 VENV_MARKER: Final = "pyvenv.cfg"
 EXECUTABLE: Final = 0o755
 _FIRST_WITH_LEVEL_WARNING: Final = "0.6.0"
-"""The first release whose rollback warns about unchecked feature levels. For earlier ones, the rollback script
-warns.
+"""The first release that warns, during a rollback, that feature levels were not checked.
+
+In a rollback to an earlier release, the rollback script prints this warning instead.
 """
 _TEMPORARY: Final = ".barnabas-temporary"
-"""The name of the installer's temporary folder, which only the holder of the installation's lock uses.
+"""The name of the installer's temporary folder. Only the process that holds the installation's lock uses the folder.
 
-The package's shell script knows this name and `_UNPACKED`.
+The shell script at the start of the package also depends on this name, and on `_UNPACKED`.
 """
 _UNPACKED: Final = ".barnabas-unpacked-"
-"""The name prefix of the folder into which a package unpacks itself. The package's process id follows it, and that
-process keeps the folder open as descriptor 9.
+"""The name prefix of the folder into which a package unpacks itself.
+
+The rest of the name is the installer's process id. The installer keeps the folder open as file descriptor 9, which
+shows that the folder is still in use.
 """
 
 
@@ -110,8 +113,8 @@ class Releases:
     def store_environment(self, environment: Path, code: Path) -> None:
         """Stores a virtual environment as the release `venv`, so that a rollback can return to it.
 
-        The version in the environment may be too old to have an installer. So this release's installer, in `code`, is
-        copied along with it.
+        The Barnabas version in the environment may be too old to have an installer. So the installer of this release,
+        from the folder `code`, is stored with it.
         """
         temporary = self._clear_temporary()
         shutil.copytree(code, temporary / "installer", ignore=shutil.ignore_patterns("__pycache__"))
@@ -124,8 +127,8 @@ class Releases:
     def _publish(self, temporary: Path, release: str) -> None:
         """Moves a prepared folder into place as a stored release.
 
-        If that release is already stored, it is repaired and never removed, because it may be active or needed for a
-        rollback.
+        If that release is already stored, the stored folder is repaired in place. It is never removed first, because
+        the release may be active or needed for a rollback.
         """
         make_folder(self.folder, EXECUTABLE)
         run_tool("sync", "-f", str(temporary))
@@ -230,8 +233,10 @@ def find_node_folders(folder: Path) -> list[Path]:
 
 
 def _is_held_by_package(unpacked: Path) -> bool:
-    """Whether the installer that unpacked this folder still runs. Its descriptor is checked, as process ids are
-    reused.
+    """Whether the installer that unpacked this folder is still running.
+
+    The folder's name contains the installer's process id. Process ids are reused, so this also checks that the process
+    has the folder open.
     """
     descriptor = Path("/proc", unpacked.name.removeprefix(_UNPACKED), "fd", "9")
     return os.path.exists(descriptor) and descriptor.samefile(unpacked)

@@ -27,7 +27,10 @@ _PYTHON_COMMAND: Final = re.compile(r'("[^"]+"|\S+) -P -m barnabas(?= )')
 
 
 class FileEdit(Struct, frozen=True):
-    """An upgrade's change to a generated file. None stands for an absent key."""
+    """The change that an upgrade makes to a file that `barnabas init` generated.
+
+    `old` and `new` map each changed key to its value, or to None if the key is absent.
+    """
 
     file: str
     old: dict[str, str | None]
@@ -41,7 +44,7 @@ class FileEdit(Struct, frozen=True):
     def select_changes(self, present: Mapping[str, str]) -> dict[str, str | None]:
         """Returns the keys and new values to write.
 
-        A key is skipped unless the file (`present`) still has its old value.
+        `present` is the file's current content. A key is changed only if it still has its old value there.
         """
         return {key: value for key, value in self.new.items() if present.get(key) == self.old[key]}
 
@@ -90,8 +93,10 @@ class Action(Enum):
     RESTART = auto()
     AWAIT_SYNC = auto()
     RESTART_WATCHER = auto()
-    """Restarts the watcher. This follows the node's restart, because the watcher of 0.4.0 reports all it finds at
-    startup.
+    """Restarts the watcher (`doctor --watch`).
+
+    This is done after the node's restart, because the watcher of release 0.4.0 immediately reports every problem that
+    it finds at startup.
     """
     FINISH = auto()
 
@@ -165,8 +170,9 @@ def list_actions(phase: Phase, node: NodeState, *, has_key: bool) -> list[Action
 
 
 def classify_unit(active_state: str, sub_state: str) -> NodeState:
-    """Maps systemd's unit states to a NodeState. An unknown state counts as serving, so that no node is stopped
-    unchecked.
+    """Maps systemd's unit states to a NodeState.
+
+    An unknown state is treated as serving, so that the node is not stopped without a safety check.
     """
     if active_state == "activating":
         return NodeState.FAILED if sub_state.startswith("auto-restart") else NodeState.STARTING
@@ -174,8 +180,10 @@ def classify_unit(active_state: str, sub_state: str) -> NodeState:
 
 
 def describe_pause(node_id: int, voters: Collection[int], partitions: Iterable[PartitionState]) -> str | None:
-    """Describes the outage that stopping the node causes even in a healthy cluster, or returns None if there is
-    none.
+    """Describes the outage that stopping the node would cause even if the cluster is healthy, as when it has a
+    partition's only replica.
+
+    Returns None if the node can stop without an outage.
     """
     if is_needed_for_quorum(node_id, voters):
         return f"The cluster cannot serve without node {node_id}."

@@ -85,8 +85,9 @@ class Switch:
         self._releases.write_upgrade(replace(self._upgrade, phase=phase))
 
     def _prepare(self) -> None:
-        """Records the upgrade and writes its rollback script. From then on, a rollback undoes this upgrade, not the
-        last one.
+        """Records the upgrade on disk, and writes its rollback script.
+
+        From then on, `barnabas-rollback` undoes this upgrade instead of the previous one.
         """
         self._record(Phase.PREPARED)
         self._releases.write_rollback_command(self._upgrade)

@@ -146,7 +146,10 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def _entities(options: ParsedOptions) -> tuple[list[str], list[str]]:
-    """Returns the entity kinds and names of the command line. A kind without a name means all its entities."""
+    """Returns the entity types and the entity names that the command line gives, as two lists.
+
+    A type without a matching name selects all entities of that type.
+    """
     flags = [flag for flag in (*_FLAGS, *_DEFAULT_FLAGS) if options.has(flag)]
     kinds = options.values("entity-type")
     if flags and (kinds or options.has("entity-name") or options.has("entity-default")):

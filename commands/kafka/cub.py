@@ -85,7 +85,10 @@ def _kafka_ready(options: argparse.Namespace) -> int:
 
 
 def _zk_ready(options: argparse.Namespace) -> int:
-    """Waits for any of the ZooKeeper servers. If there is none, the error names the command to use instead."""
+    """Implements `cub zk-ready`: waits until any of the ZooKeeper servers accepts a connection.
+
+    If none does, the error message suggests `cub kafka-ready` instead.
+    """
     until = time.monotonic() + options.timeout
     addresses = parse_addresses(options.connect_string.partition("/")[0])
     while True:

@@ -26,9 +26,10 @@ Only `kafka-cluster` and `kafka-metadata-quorum` accept abbreviations.
 
 
 def with_default_cluster(name: str, arguments: Sequence[str]) -> tuple[Sequence[str], Target]:
-    """Returns a Kafka tool's arguments with the default cluster's options added if it names none, and the target used.
+    """Adds the default cluster's connection options to a Kafka tool's arguments, unless they already name a cluster.
 
-    Raises ClientError if the saved connection is unusable.
+    Returns the new arguments, and the cluster that they connect to. Raises ClientError if the profile or
+    admin.properties that defines the default cluster is unusable.
     """
     if name not in TOOL_NAMES or name in _WITHOUT_DEFAULT or any(_names_connection(name, word) for word in arguments):
         return arguments, Target()

@@ -186,8 +186,9 @@ class GroupTool(NamedTuple):
 
 
 def chosen(text: str | None, known: Sequence[str], what: str, which: str) -> list[str]:
-    """Parses a comma-separated list of `known` names, ignoring case. `what` and `which` are words for the
-    UsageError.
+    """Parses a comma-separated list of names, each of which must be in `known`. Case is ignored.
+
+    Raises UsageError otherwise, with the text `Invalid {what} ... Valid {which} are: ...`.
     """
     if text is None:
         return []

@@ -24,8 +24,9 @@ _ENDING: Final = re.compile(
 
 
 def of(client: Client, groups: Collection[str]) -> dict[str, list[str]]:
-    """Returns the existing internal topics of each streams group, except source topics that also serve as
-    changelogs.
+    """Returns the internal topics that exist for each streams group, by group id.
+
+    A source topic is left out, even if the application also uses it as a changelog.
     """
 
     def find(group: str) -> list[str]:

@@ -106,7 +106,10 @@ _DEFAULTS: Final = {
 
 
 def _lines(source: Source) -> Iterator[bytes]:
-    """Yields the lines as Java's readLine does. A line ends with \\n, \\r\\n or \\r, the last one perhaps with none."""
+    """Splits the input into lines, as Java's readLine does.
+
+    A line ends with LF, CRLF or CR. The last line needs no terminator.
+    """
     while line := source.readline(LINE_BYTES_MAX):
         if len(line) == LINE_BYTES_MAX:
             raise ClientError(f"A line is longer than {LINE_BYTES_MAX} bytes")

@@ -1,7 +1,7 @@
 """Parses options as Kafka's tools do: `--topic x`, `--topic=x`, `-topic x`, flags, and stray arguments.
 
-An option that requires a value takes the next word, even one that looks like an option. Unsupported options of Kafka's
-are rejected by name. Counterpart: joptsimple, CommandLineUtils, CommandDefaultOptions.
+An option that requires a value takes the next word, even if that word looks like an option. If Kafka's tool has an
+option that is not supported here, the error says so. Counterpart: joptsimple, CommandLineUtils, CommandDefaultOptions.
 """
 
 from __future__ import annotations

@@ -37,7 +37,10 @@ DEFAULT: Final = ""
 
 
 def describe(client: Client, kinds: Sequence[str], names: Sequence[str]) -> None:
-    """Prints the quotas of entities of these kinds. A missing name matches any."""
+    """Prints the quotas of the matching entities.
+
+    `names[i]` is the name for the entity type `kinds[i]`. A type without a name matches all entities of that type.
+    """
     if len(names) > len(kinds):
         raise UsageError("More entity names specified than entity types")
     wanted = {_KINDS[kind].type: None if name == DEFAULT else name for kind, name in zip(kinds, names, strict=False)}

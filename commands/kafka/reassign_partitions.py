@@ -1,7 +1,8 @@
 """`kafka-reassign-partitions`: proposes, starts, verifies and cancels moves. Counterpart: ReassignPartitionsCommand.
 
-`--generate` uses the planner of `barnabas cluster reassign`, which moves as few replicas as possible; Kafka's tool
-places them all again at random. Throttles are set and cleared as that tool does, so either can verify a move.
+`--generate` uses the planner of `barnabas cluster reassign`, which moves as few replicas as possible. Kafka's tool
+instead places all replicas again at random. Throttles are set and cleared exactly as Kafka's tool does it, so a
+reassignment that was started with one tool can be verified with the other.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
-"""Standard input that a signal ends like an end of file: lines that were already read are still delivered.
+"""Reads standard input, and treats SIGINT or SIGTERM like the end of the file.
 
-A signal never interrupts the program between reading a line and using it. It only wakes a blocked read.
+Lines that were read before the signal are still delivered. The signal only wakes a blocked read, so it never interrupts
+the program between reading a line and using it.
 """
 
 from __future__ import annotations
@@ -38,7 +39,10 @@ class StoppableInput:
         return self.until(b"\n", size)
 
     def until(self, end: bytes, size: int, /) -> bytes:
-        """Returns the bytes through the next `end`, at most `size`. The last piece may lack `end`."""
+        """Reads up to and including the next delimiter `end`, but at most `size` bytes.
+
+        At the end of the input, the result may lack the delimiter.
+        """
         searched = 0  # This many bytes contain neither `end` nor its start.
         while (found := self._read.find(end, searched)) < 0 and len(self._read) < size:
             searched = max(0, len(self._read) - len(end) + 1)

@@ -1,4 +1,7 @@
-"""`--zookeeper HOST:PORT` of Kafka's tools before 3.0. The brokers are looked up there, and then used directly."""
+"""Supports the option `--zookeeper HOST:PORT`, which Kafka's tools had before 3.0.
+
+The tool looks up the brokers in ZooKeeper, and then connects to them directly.
+"""
 
 from __future__ import annotations
 

@@ -27,8 +27,8 @@ def add_key_option(parser: argparse.ArgumentParser) -> None:
 def find_secret(location: StoreLocation, key_file: Path | None, config: NodeConfig | None) -> BackupSecret | None:
     """Returns the secret of an encrypted backup, or None if none is configured.
 
-    The sources are, in this order: `--key`, the node's settings or else the environment, and this machine's cluster
-    key.
+    The secret comes from the first of these sources that has one: the file given with `--key`; the node's `config` (or
+    environment variables, if `config` is None); and the cluster key file that `barnabas init` wrote on this machine.
 
     Raises ClientError and StoreError.
     """
@@ -53,10 +53,11 @@ def find_secret(location: StoreLocation, key_file: Path | None, config: NodeConf
 
 
 def _find_own_secret(location: StoreLocation) -> BackupSecret | None:
-    """Returns the backup secret in this machine's cluster key, if the backup at `location` needs it.
+    """Returns the backup secret from this machine's cluster key file, or None if the backup at `location` does not need
+    it.
 
-    The backup that the key names always needs the secret. A backup at another URL may be unencrypted, so it is first
-    tried without the secret.
+    If `location` is the backup URL in the key file, the secret is always returned. A backup at another URL may be
+    unencrypted, so it is first opened without the secret.
     """
     from restore.store_access import open_retrying_backup
     from storage.backup.secret_check import BackupSecretError, check_secret

@@ -64,7 +64,8 @@ class QueueAbortedWarning(AbortedWarning):
 class GroupAbortedWarning(AbortedWarning):
     """Warns about aborted records in a consumer group's output.
 
-    librdkafka's messages do not reveal their batches, so a few offsets are fetched again with read_committed.
+    librdkafka does not tell whether a record belongs to a transaction. To find out, a few offsets are fetched again
+    with read_committed.
 
     Every transaction ends with a marker, which takes an offset but is not printed. So the transaction of a printed
     record either leaves a gap in the printed offsets, or is still open at the last printed offset. It is therefore

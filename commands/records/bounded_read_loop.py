@@ -1,4 +1,6 @@
-"""Reads each partition from a start offset until it reaches its bound."""
+"""The read loop of `barnabas consume`, which reads each partition from a start offset up to an optional end offset or
+end time.
+"""
 
 from __future__ import annotations
 
@@ -31,14 +33,16 @@ class Bounds(NamedTuple):
     offsets: Mapping[TopicPartition, int] = {}
     """The exclusive end offsets."""
     is_end_enough: bool = False
-    """Whether a partition is done at the end of its log, regardless of the offset."""
+    """Whether to stop reading a partition at the end of its log, even if its end offset in `offsets` has not been
+    reached.
+    """
     unstable: Collection[TopicPartition] = ()
     """The partitions in which an open transaction keeps a read_committed consumer from reaching the end offset."""
     times: TimeRange | None = None
     find_later: Callable[[], Bounds] | None = None
-    """A function that returns new bounds with the current end offsets of the logs.
+    """A function that looks up the current end offsets of the logs, and returns them as new bounds.
 
-    It is set only if the end time in `times` is in the future, and is called once that time has passed.
+    It is set only if the requested end time is in the future. The read loop calls it once that time has passed.
     """
 
     @property

@@ -23,8 +23,9 @@ NULL_MARKERS: Final = ("NULL", "\\N", "NA", "null")
 """The cell texts that databases and R write for null."""
 _JSON_MESSAGES: Final = ("google.protobuf.Struct", "google.protobuf.ListValue", "google.protobuf.Any")
 _R_POWER_OF_TEN: Final = re.compile(r"-?[1-9]e\+\d\d", re.ASCII)
-"""Matches exact numbers as R writes them, such as 1e+05 for 100000. Spreadsheets round instead, and write a capital
-E.
+"""Matches round integers as R writes them, such as 1e+05 for 100000.
+
+These are exact. In contrast, a spreadsheet writes a capital E, and may have rounded the number.
 """
 
 _BOOLEANS: Final = {
@@ -46,7 +47,7 @@ _NUMBER_FORMS: Final = {
     )
     for mark, other in (".,", ",.")
 }
-"""The pattern of a number, with or without thousands separators, for each decimal mark."""
+"""The regular expression for a number, keyed by decimal mark (point or comma). Thousands separators are optional."""
 _JSON_NUMBER: Final = re.compile(r"-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][-+]?\d+)?", re.ASCII)
 _YEAR_FIRST: Final = re.compile(r"(\d{4})(?:[-/.](\d\d?)[-/.](\d\d?)|(\d\d)(\d\d))(?:[T ]+(.+))?", re.ASCII)
 _YEAR_LAST: Final = re.compile(r"(\d\d?)([-/.])(\d\d?)\2(\d{4})(?:,?[T ]+(.+))?", re.ASCII)
@@ -60,8 +61,9 @@ _PLAUSIBLE_S: Final = range(315_532_800, 7_258_118_400)
 
 
 class CellError(ValueError):
-    """Raised for a CSV cell that does not fit its type, or is ambiguous. The message is worded to follow the cell's
-    text.
+    """Raised for a CSV cell that does not fit its type, or is ambiguous.
+
+    The message has no subject, as in `is not a date`, because the caller puts the cell's text before it.
     """
 
 
@@ -76,8 +78,9 @@ class Convention:
     def read(self, text: str, later_cells: Callable[[], Iterable[str]], default: str | None = None) -> Any:
         """Parses a cell in the notation that the file uses, or returns None if the text fits no notation.
 
-        If the notation is still unknown and the cell is ambiguous, the unambiguous `later_cells` decide, or else
-        `default`. Raises CellError if the cell stays ambiguous, or uses a different notation than the file.
+        While the file's notation is still unknown, an ambiguous cell is resolved by looking at the unambiguous
+        `later_cells`. If there are none, the notation `default` is used. Raises CellError if the cell stays ambiguous,
+        or if it uses a different notation than the rest of the file.
         """
         found = self._readings(text)
         if len(set(found.values())) == 1 and len(found) > 1:
@@ -194,7 +197,7 @@ class CellParser:
         return _with_fraction(moment.isoformat(), 19, fraction)
 
     def _day(self, text: str) -> tuple[date, str | None]:
-        """Returns the date, and the text after it."""
+        """Parses the date at the start of `text`. Returns the date, and the remaining text if there is any."""
         if found := _YEAR_FIRST.fullmatch(text):
             day = _date(found[1], found[2] or found[4], found[3] or found[5])
         elif found := _YEAR_LAST.fullmatch(text):
@@ -241,7 +244,7 @@ def null_of(type_: FieldType) -> Any:
 def _is_json_for(text: str, type_: FieldType) -> bool:
     """Whether a cell should be parsed as JSON instead of taken as a string.
 
-    This applies only to unions and untyped fields.
+    Only a cell for a union or for an untyped field can be JSON.
     """
     if type_.kind not in (Kind.UNION, Kind.ANY):
         return False
@@ -282,8 +285,10 @@ def _date(year: str, month: str, day: str) -> date | None:
 
 
 def _clock(text: str) -> tuple[time, str]:
-    """Parses a time of day. Returns the whole seconds, and separately the fraction's digits, which may exceed
-    microseconds.
+    """Parses a time of day, such as `12:30:05.123456789`.
+
+    Returns the time in whole seconds, and the digits after the decimal point. The digits are separate because Python's
+    `time` holds only microseconds.
     """
     found = _CLOCK.fullmatch(text)
     try:

@@ -2,8 +2,8 @@
 
 Each kind of change is reported once.
 
-A cell has no type, and an empty one may be null, an empty string or a missing field. So each doubtful cell is read
-back by the parser of `produce`, and compared with its value.
+CSV loses information: a cell has no type, and an empty cell may stand for null, an empty string or a missing field. So
+each cell that might change is parsed as `produce` would parse it, and the result is compared with the original value.
 """
 
 from __future__ import annotations
@@ -33,14 +33,18 @@ class ChangeDetector:
         self._parser = CellParser(lambda _: (), ",", decimal_mark=".")
         self._warned: set[str] = set()
         self._common_fields: dict[int, tuple[FieldType | None, set[str]]] = {}
-        """The names of the fields that occur in every record so far, for each schema."""
+        """For each schema, its type and the names of the fields that every record so far has had.
+
+        The key is `id()` of the type.
+        """
         self._has_tombstones = self._has_empty_values = False
 
     def check_record(
         self, record: ConsumerRecord, fields: Mapping[str, msgspec.Raw] | None, cells: Mapping[str, str]
     ) -> None:
-        """Warns about parts of a record that its CSV row does not preserve. `cells` holds only the cells of the
-        value.
+        """Warns about parts of a record that its CSV row does not preserve.
+
+        `cells` holds the cells made from the record's value, without columns such as the key.
         """
         if record.value is None:
             self._has_tombstones = True
@@ -61,7 +65,9 @@ class ChangeDetector:
                 self._check_cell(name, bytes(fields[name]), cells[name], type_)
 
     def check_missing_fields(self, columns: Collection[str]) -> None:
-        """Warns if a record lacks a field in `columns`, and its empty cell would be read back as something else."""
+        """Warns if some record lacks one of the fields in `columns`, and `produce` would not read the resulting empty
+        cell as a missing field.
+        """
         for type_, common in self._common_fields.values():
             for name in (each for each in columns if each not in common):
                 field = _find_field(type_, name)

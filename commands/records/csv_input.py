@@ -133,8 +133,9 @@ class CsvReader:
         return json_values.dump(None if value is OMITTED else value)
 
     def _parse_whole(self, column: _Column) -> Any:
-        """Parses a cell that holds a whole key or value with a schema. `consume` writes these as JSON, so strings have
-        quotes.
+        """Parses a cell that holds an entire key or value, rather than one field of it.
+
+        `consume` writes such a cell as JSON, so a string in it may have JSON quotes.
         """
         cell = self._row.cells[column.place]
         is_json = cell.startswith('"') or (cell == "null" and column.type.is_nullable) or column.type.kind is Kind.ANY
@@ -212,7 +213,10 @@ def _value_columns(names: list[str], key_name: str | None, value: FieldType | No
 
 
 def _field(name: str, type_: FieldType) -> tuple[tuple[str, ...], FieldType] | None:
-    """Finds the field of a column such as `price`, `Unit Price` or `address.city`."""
+    """Finds the schema field that matches a column name such as `price`, `Unit Price` or `address.city`.
+
+    Returns the field's path and type, or None if no field matches.
+    """
     if type_.kind in (Kind.MAP, Kind.ANY):
         return (name,), type_.at([name]) or type_
     if type_.kind is not Kind.RECORD:

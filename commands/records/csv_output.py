@@ -1,8 +1,8 @@
 """Prints records as CSV, with a column for each field of their JSON values. `csv_input.py` reads it back.
 
-The header must come first. So if the read has an end, the rows are collected in a temporary file until all columns are
-known. If it has no end, the first records determine the header. A later record that needs another column then causes an
-error, because its data would be lost.
+The header must be printed first, but the columns are known only once all records have been seen. So if the read is
+bounded, the rows are collected in a temporary file until it ends. If the read is unbounded, the first records determine
+the header. A later record that needs another column then causes an error, because its data would be lost.
 """
 
 from __future__ import annotations

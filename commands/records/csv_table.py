@@ -1,4 +1,7 @@
-"""Splits CSV into its header and rows. It finds the delimiter, and refuses a file whose layout is in doubt."""
+"""Splits a CSV file into its header and rows.
+
+The delimiter is detected, and a file with an ambiguous layout is rejected.
+"""
 
 from __future__ import annotations
 
@@ -76,7 +79,7 @@ class CsvTable:
             next(self._rows, None)
         self._header = Row(0, list(columns)) if columns else next(self._rows, Row(0, []))
         self.names = [name.strip() for name in self._header.cells]
-        """The name of each column. An unnamed column has no data."""
+        """The name of each column, from the header. A column with an empty name is not read."""
         self._check_header(is_certain=has_header or bool(columns))
 
     def __iter__(self) -> Iterator[Row]:
@@ -141,9 +144,9 @@ class CsvTable:
             raise ClientError(f"{where}: CSV has double quotes around single cells, and no other quotes; {_IS_HEADER}")
 
     def _has_years_as_names(self) -> bool:
-        """Whether the numbers in the header are evenly spaced years, such as 2023, 2024, 2025, rather than data.
+        """Whether the numbers in the first row are column names such as 2023, 2024, 2025, rather than data.
 
-        False if most cells below them look like years too.
+        They must be evenly spaced years, and most cells below them must not look like years.
         """
         places = [place for place, name in enumerate(self.names) if _DATA.fullmatch(name)]
         if len(places) < 2 or not all(_YEAR.fullmatch(self.names[place]) for place in places):
@@ -181,7 +184,10 @@ def _texts(lines: Iterable[bytes]) -> Iterator[str]:
 
 
 def _find_delimiter(texts: Iterator[str], line: int) -> str:
-    """Returns the delimiter that splits the header. If several do, the first row decides."""
+    """Detects the delimiter: the candidate that splits the header into several columns.
+
+    If several candidates do, the one that splits the first data row into equally many columns is chosen.
+    """
     samples = dict(zip(DELIMITERS, tee(islice(texts, LOOK_AHEAD_ROWS), len(DELIMITERS)), strict=True))
     widths = {each: _widths(sample, each) for each, sample in samples.items()}
     header = {each: next(widths[each], 0) for each in DELIMITERS}

@@ -46,8 +46,8 @@ class PartEncoder(NamedTuple):
     def find_changed_branch(self, origin: str) -> tuple[str, str] | None:
         """Checks whether re-encoding records from the topic `origin` would move a value to another union branch.
 
-        Returns the names of the old and the new branch, or None. The records could have any schema version of
-        `origin`'s subject or of the target subject, so all of these are checked.
+        Returns the names of the old and the new branch, or None if no value would move. The records' schema version is
+        unknown, so all versions of both `origin`'s subject and the target subject are checked.
         """
         registry, target = self.serde.registry, self.value_type()
         if not any(find_unions(target)):
@@ -108,8 +108,8 @@ class RecordEncoder:
     def _warn_about_copy(self, origin: str) -> None:
         """Warns if encoding records copied from the topic `origin` may change their union branches.
 
-        Decoded JSON names a value's branch only if that was ambiguous in the writer's schema. With another version of
-        the schema, the same JSON may match a different branch.
+        The JSON from `consume --decode` names a value's union branch only if the branch was ambiguous in the writer's
+        schema. With another version of the schema, the same JSON may match a different branch.
         """
         for part in filter(None, (self.key, self.value)):
             if pair := part.find_changed_branch(origin):

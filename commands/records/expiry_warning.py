@@ -12,7 +12,10 @@ class ExpiryWarning:
     def __init__(self, settings: TopicSettings) -> None:
         self._settings = settings
         self._oldest_kept_ms: dict[str, float] = {}
-        """The oldest timestamp that each topic retains, or 0 if the topic needs no warning or has already had it."""
+        """The oldest timestamp that each topic retains, by topic name.
+
+        The value 0 turns the warning off for a topic, because it needs none or has already had one.
+        """
 
     def check(self, topic: str, timestamp_ms: int) -> None:
         if topic not in self._oldest_kept_ms:

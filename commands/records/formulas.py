@@ -1,4 +1,7 @@
-"""`--escape-formulas` of `consume` and `sql`, and the warning without it."""
+"""Handles CSV cells that a spreadsheet would run as formulas.
+
+`consume` and `sql` escape them with `--escape-formulas`, and otherwise print a warning.
+"""
 
 from __future__ import annotations
 

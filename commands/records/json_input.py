@@ -1,4 +1,6 @@
-"""Reads JSON values from lines, from one array, or from indented values that follow each other."""
+"""Reads JSON values in any of three layouts: one value per line, one array of values, or a sequence of pretty-printed
+values.
+"""
 
 from __future__ import annotations
 

@@ -111,8 +111,9 @@ class KeyWarning:
         self._checked.add(topic)
 
     def _check_plain_key(self, keys: Source, key: bytes, origin: str | None) -> None:
-        """Warns if a key without a schema is written to a topic whose keys have one. `origin` is a copied record's
-        topic.
+        """Warns if a key without a schema is written to a topic whose existing keys have a schema.
+
+        If the record is a copy, `origin` is the topic that it came from.
         """
         stored = self._read_keyed_records(keys.topic, LATEST)
         typed = next((each for each in reversed(stored) if names_schema(each.key, each.headers, "key")), None)
@@ -167,9 +168,10 @@ class KeyWarning:
 
     @cached_property
     def _may_have_registry(self) -> bool:
-        """Whether a schema registry is configured, or the cluster has a schemas topic.
+        """Whether the user has named a schema registry, or the cluster has a `_schemas` topic.
 
-        Simply trying the default port would start the registry of a node that has never used it.
+        The registry's default port is not probed, because a node starts its registry on the first connection, even if
+        nobody has ever used it.
         """
         return named_url(self._options) is not None or SCHEMAS_TOPIC in topic_names(self._client)
 
@@ -199,8 +201,10 @@ class KeyWarning:
         return [record for _, record in self._sample(topic, place)]
 
     def _sample(self, topic: str, place: int) -> list[tuple[int, Record]]:
-        """Returns (partition, record) pairs with keys from the start or end of a few partitions, if the user may read
-        them.
+        """Reads a few records that have keys from a few partitions of a topic, and returns (partition, record) pairs.
+
+        `place` is EARLIEST or LATEST, to read at the start or the end of the partitions. The list is empty if the user
+        may not read the topic.
         """
         client = self._client
         found: list[tuple[int, Record]] = []

@@ -41,9 +41,10 @@ class BackwardSearch:
         self.has_gaps = False
         self._missing = self._step = wanted
         self._parts: list[tuple[Sequence[int], bool]] = [(log, wanted >= len(log))]
-        """The offsets before `start`, as (offsets, is_known) pairs in ascending order.
+        """The offsets before `start`, split into (offsets, is_known) pairs in ascending order.
 
-        `is_known` is True if each of the offsets holds a record, and False if they still have to be fetched.
+        If `is_known` is True, each of the offsets is known to hold a record. If it is False, the offsets have not been
+        fetched yet.
         """
         self._count_known()
 
@@ -147,7 +148,10 @@ class LastRecords:
 
 
 def _record_offsets(part: RangePart) -> list[Sequence[int]]:
-    """Returns the offsets of each batch. It decodes only the batches that have gaps."""
+    """Returns the offsets of the fetched records, as one sequence per batch.
+
+    A batch is decoded only if its offsets have gaps.
+    """
     found: list[Sequence[int]] = []
     try:
         for batch in batches_of(part.fetched):

@@ -24,7 +24,7 @@ from common.escaping import escape
 from protocol.ids import TopicPartition
 
 SLICE_S: Final = 0.2
-"""The longest wait inside librdkafka, which delays signal handlers."""
+"""The longest time that one call may block inside librdkafka. Python's signal handlers cannot run during that time."""
 PENDING_BYTES_MAX: Final = 1 << 16
 KEPT_BYTES: Final = 48 << 20
 
@@ -60,8 +60,9 @@ class ReadLoop:
         self._group: str | None = settings.get("group.id")
         self._consumer: Any
         self._poll: Callable[[float], Records | Any | None]
-        """The function that polls the consumer. It returns records, None, or an error that acts like a librdkafka
-        message.
+        """The function that polls the consumer.
+
+        It returns records, or None if there are none, or an error object with the methods of a librdkafka message.
         """
         self._open(settings, client)
 
@@ -135,8 +136,10 @@ class ReadLoop:
         return False
 
     def ends_with(self, message: Any) -> bool:
-        """Prints an error, and returns whether to stop: as in Kafka, reading never continues past a corrupt record.
-        Raises ClientError for a permanent error."""
+        """Prints the error that `message` carries, and returns whether reading must stop.
+
+        Reading stops at a corrupt record, as in Kafka. Raises ClientError for a permanent error.
+        """
         error = message.error()
         if is_refusal(error):
             raise self.refusal(error, message.topic())
@@ -224,7 +227,10 @@ class GroupPoller:
         self._found: deque[Records | Any] = deque()
 
     def poll(self, timeout_s: float) -> Records | Any | None:
-        """Returns the next records, or a message with an error, if any come in time."""
+        """Returns the next records, or a librdkafka message that carries an error.
+
+        Returns None if nothing arrives in time.
+        """
         if not self._found:
             # librdkafka waits until it has the requested number of messages.
             messages = self._consumer.consume(MESSAGES_MAX if timeout_s == 0 else 1, timeout_s)

@@ -1,7 +1,8 @@
-"""Parses records from a stream by a format: the inverse of `printer.py`.
+"""Parses an input stream into records, according to a `--format` template. This is the inverse of `printer.py`.
 
-A field extends to the format's next literal, or has the length that a preceding size field gives. So output with sizes
-round-trips for any content.
+A field normally ends at the next literal text of the template. But if the template has the field's size before the
+field, as in `%V %v`, that many bytes are read. A template with sizes can therefore read back any content that it has
+printed.
 """
 
 from __future__ import annotations
@@ -37,7 +38,10 @@ _SIZES: Final = {text: size for size, text in SIZE_OF.items()}
 
 class Source(Protocol):
     def until(self, end: bytes, size: int, /) -> bytes:
-        """Returns the bytes through the next `end`; fewer at the end of the input, and at most `size`."""
+        """Reads up to and including the next delimiter `end`, but at most `size` bytes.
+
+        At the end of the input, the result may lack the delimiter.
+        """
 
     def exactly(self, size: int, /) -> bytes:
         """Returns the requested number of bytes, or fewer at the end of the input."""
@@ -198,7 +202,10 @@ def _records(source: Source, record: Callable[[_Input], ProducerRecord]) -> Iter
 
 
 def _steps(parts: Sequence[Part], *, is_inside: bool = False) -> list[_Step]:
-    """Returns the steps that parse a record, or with `is_inside` a header."""
+    """Compiles a template into the steps that parse one record.
+
+    With `is_inside`, the template is the content of `%h{...}`, and the steps parse one header.
+    """
     steps: list[_Step] = []
     known: set[Item] = set()
     index = 0

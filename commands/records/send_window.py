@@ -1,7 +1,8 @@
 """Limits the bytes of the records that a producer has queued. Pure.
 
-A record's timeout also runs while it waits in the queue. So the queue may hold only as much as the link sends in a few
-seconds: the limit grows while records are confirmed quickly, and shrinks otherwise.
+A record's delivery timeout is already running while the record waits in the queue. So the queue may hold only as much
+as the network can send in a few seconds. The limit grows while brokers acknowledge records quickly, and shrinks
+otherwise.
 """
 
 from __future__ import annotations

@@ -127,8 +127,10 @@ class ShareReadLoop(ReadLoop):
         return self._queue.ends_when_drained
 
     def _topic_with_remote_records(self) -> str | None:
-        """Returns a topic of the queue whose next records are in tiered storage, where an empty fetch does not mean the
-        end.
+        """Returns a topic in which the share group's next records are only in tiered storage, or None if there is no
+        such topic.
+
+        For such a topic, an empty fetch does not prove that all records have been read.
         """
         try:
             positions = positions_of(self._cluster, self._queue.group, SHARE)

@@ -31,11 +31,10 @@ class SizeLimits:
         self._is_compressed = is_compressed
 
     def choose_batch_bytes(self, topic: str) -> int:
-        """Returns the batch.size for a topic: its max.message.bytes, or Java's default batch size if that cannot be
-        read.
+        """Returns the batch.size to use for a topic, which is the topic's max.message.bytes.
 
-        The fallback is safe, because a topic that rejected batches of that size would not work with Java producers
-        either.
+        If that setting cannot be read, returns Java's default batch size. This is safe, because a topic that rejected
+        batches of that size would not work with Java producers either.
         """
         limit = self._read_limit(topic)
         return _JAVA_BATCH_BYTES if limit is None else max(limit, 1)

@@ -54,9 +54,9 @@ class TimeRange:
         self._since_ms = -(1 << 63) if since_ms is None else since_ms
         self._lookahead_bytes = lookahead_bytes
         self._skipped_bytes: dict[TopicPartition, int] = {}
-        """The bytes read since each partition's last record within the time range.
+        """For each partition, the bytes read since its last record within the time range.
 
-        A partition is added here when it first has a record past the end of the range.
+        A partition gets an entry once one of its records is past the end of the time range.
         """
         self.incomplete: set[TopicPartition] = set()
         """The partitions whose reading has stopped, although their unread part may have more records in the time
@@ -64,7 +64,7 @@ class TimeRange:
         """
 
     def select(self, records: Records, log_end: int | None) -> tuple[Records, bool]:
-        """Returns the records of the range, and whether their partition ends here."""
+        """Returns those of `records` that are in the time range, and whether to stop reading their partition."""
         where, times = records.partition, records.timestamps()
         if max(times) >= self.until_ms:
             self._skipped_bytes.setdefault(where, 0)

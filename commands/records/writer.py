@@ -17,7 +17,7 @@ from common.quantities import pluralize
 from protocol.errors import ErrorCode
 
 SLICE_S: Final = 0.2
-"""The longest wait for deliveries inside librdkafka, which delays Ctrl-C."""
+"""The longest time that one wait for deliveries may block inside librdkafka. Ctrl-C is not noticed during that time."""
 EXPLAIN_AFTER_WAITS: Final = 5
 """The number of waits of `SLICE_S` after which an interrupted command prints why it is still running."""
 ROOM_POLL_S: Final = 0.01
@@ -154,8 +154,8 @@ class Writer:
     def _drop_refused(self) -> None:
         """Discards the pending records after an authentication failure, as Java's producer does.
 
-        librdkafka would retry them until they time out. Nothing is discarded if an earlier record was written, because
-        other brokers may still accept the login.
+        librdkafka would retry the records until they time out. They are kept, though, if the producer has already
+        written a record, because other brokers may then still accept the login.
         """
         if self._is_refused and not self._has_written:
             self._is_refused = False

@@ -169,10 +169,11 @@ class SchemaCopy:
                 yield f"{subject} has the mode {mode} in the destination"
 
     def _changed_settings(self) -> dict[str | None, dict[str, Any]]:
-        """Returns the settings that must change in the destination, by subject or context.
+        """Returns the settings that must change in the destination registry, by subject or context.
 
-        A context's default settings are copied only if the destination has no other subjects in that context. Otherwise
-        they are set on each copied subject, so that the other subjects are not affected.
+        A context's default settings are normally copied to the context itself. But that would affect any subjects that
+        exist only in the destination. If the context has such subjects, the defaults are set on each copied subject
+        instead.
         """
         source = self.source.registry
         destination = self._destination.registry

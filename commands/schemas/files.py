@@ -1,4 +1,7 @@
-"""Reads a schema from a file, in any encoding, and also as a registry or `barnabas schema show` has printed it."""
+"""Reads a schema from a file in any text encoding.
+
+The file may also hold a registry's JSON response, or the output of `barnabas schema show`.
+"""
 
 from __future__ import annotations
 

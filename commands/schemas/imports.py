@@ -1,4 +1,7 @@
-"""Checks and registers the imports of a .proto file, each under its path, as Confluent's serializers do."""
+"""Checks and registers the files that a .proto file imports.
+
+As with Confluent's serializers, each file's subject is its import path.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,10 @@ class CheckedImports(NamedTuple):
 
 
 def require_references(file: str, definition: Definition) -> None:
-    """Raises ClientError for a .proto file that needs references and has none. A registry calls it incompatible."""
+    """Raises ClientError if a .proto file imports other files, but `definition` has no references to them.
+
+    The registry would misleadingly report such a schema as incompatible.
+    """
     from schemas import InvalidSchemaError, MissingReferenceError, parse
 
     if definition.schema_type == PROTOBUF and not definition.references:

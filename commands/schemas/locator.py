@@ -1,4 +1,4 @@
-"""Finds the Schema Registry of a command. It imports the client only when a command asks for it."""
+"""Decides which Schema Registry a command uses. The registry client is imported only when it is needed."""
 
 from __future__ import annotations
 
@@ -101,7 +101,10 @@ def with_remedy(error: ClientError) -> str:
 
 @contextmanager
 def open_registry(options: argparse.Namespace, *, is_dry_run: bool = False) -> Iterator[Registry]:
-    """Yields the registry, and adds remedies to its errors."""
+    """Yields a client for the command's Schema Registry.
+
+    Registry errors in the block are raised again with a hint on how to fix them.
+    """
     from client.schemas.errors import RegistryRefusedError, RegistryUnavailableError
 
     try:

@@ -1,11 +1,13 @@
-"""Turns the types found in loaded values into typed SQL columns, and warns wherever a column differs from the values.
+"""Chooses an SQL column type for each field of the loaded values, and warns if a column cannot represent all values.
 
-A few values of a field may have another type than the rest. They count as outliers if there are at most five, or at
-most a tenth of all values, but never if they exceed a third. `json_transform` would silently convert them, for example
-`true` to 1. So such a field is extracted as JSON first, and converted by an expression that makes the outliers NULL.
+A few values of a field may have another type than the rest. They count as outliers if there are at most five of them,
+or if they are at most a tenth of all values. They never count as outliers if they exceed a third. DuckDB's
+`json_transform` would silently convert outliers, for example `true` to 1. So a field with outliers is extracted as JSON
+first, and then converted by an expression that makes the outliers NULL.
 
-Names that differ in letter case get the more frequent spelling. A recursive value, a `Struct`, an untyped map or an
-object of over 500 fields is a struct only if the query names its fields, and otherwise JSON.
+If field names differ only in letter case, the column gets the more frequent spelling. Some values become a struct only
+if the query names their fields, and otherwise stay JSON: recursive values, Protobuf's `Struct`, untyped maps, and
+objects with over 500 fields.
 """
 
 from __future__ import annotations
@@ -37,7 +39,10 @@ class TypeOptions:
     """The arguments of `--type`."""
 
     types: dict[str, str]
-    """The SQL type chosen for each field, by the field's lower-case path, which may begin with the table's name."""
+    """The SQL type that the user has chosen for each field.
+
+    The keys are lower-case field paths, optionally prefixed with a table name.
+    """
     used: set[str] = field(default_factory=set)
 
     def find(self, table: str, path: FieldPath) -> str | None:
@@ -50,7 +55,10 @@ class Column(NamedTuple):
     structure: Any
     """The column's structure argument for DuckDB's `json_transform`: a type name, or a list or dict of structures."""
     finish: Callable[[str], str] | None = None
-    """A function that wraps the SQL for the result of `json_transform` in a further conversion, if one is needed."""
+    """A function that applies a further conversion after `json_transform`, or None if none is needed.
+
+    It takes an SQL expression and returns a new one.
+    """
 
     def of_json(self, text: str) -> str:
         value = f"json_transform({text}, {quote(json.dumps(self.structure), chr(39))})"
@@ -65,7 +73,9 @@ class ColumnPlanner:
         self._table, self._origin, self._counter, self._usage, self._options = table, origin, counter, usage, options
         self._variables = 0
         self._usual: dict[FieldPath, str] = {}
-        """For each field that has outliers of another type, the SQL condition that its regular values meet."""
+        """For each field that has a few values of an unexpected type, an SQL condition that is true for all its other
+        values.
+        """
         self.warnings: list[str] = []
 
     def plan(self, root: Shape, taken: Collection[str]) -> str | None:
@@ -108,8 +118,9 @@ class ColumnPlanner:
         )
 
     def _choose_kind(self, shape: Shape, path: FieldPath, kinds: list[str]) -> str | None:
-        """Returns the JSON kind, such as `number`, for a field with values of several kinds, or None if no kind
-        dominates.
+        """Chooses the JSON kind, such as `number`, for a field whose values are of several kinds.
+
+        Returns None if no kind dominates.
         """
         counts = self._counter.count_by(path, _kind_of_json("j", shape))
         if not counts:

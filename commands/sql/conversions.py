@@ -1,4 +1,7 @@
-"""Converts single decoded values to the JSON that DuckDB reads, and to the types of later versions. Pure."""
+"""Converts single decoded values to JSON that DuckDB can read, and to the types that later schema versions give them.
+
+Pure.
+"""
 
 from __future__ import annotations
 
@@ -87,7 +90,8 @@ MESSAGES: Final[dict[str, tuple[FieldType, Convert]]] = {
     ),
     "confluent.type.Decimal": (FieldType(Kind.DECIMAL), _confluent_decimal),
 }
-"""The well-known Protobuf messages, such as google.type.Date, that become one SQL value, with type and converter.
+"""The well-known Protobuf messages, such as google.type.Date, that are converted to a single SQL value.
 
-A message stays a struct if the query names one of its fields.
+Each message name maps to the resulting type and the conversion function. If the query names a field of such a message,
+the message stays a struct instead.
 """

@@ -67,9 +67,9 @@ def _describe(type_: FieldType) -> str:
 
 
 def _is_used(usage: FieldUsage, *names: str) -> bool:
-    """Whether the query may use any of the nested fields `names` of a field.
+    """Whether the query may use the field that `usage` describes.
 
-    Without `names`, whether it may use the field.
+    If `names` are given, whether it may use any of these nested fields of that field.
     """
     if not names and not usage.path:
         return usage.query.has_all or bool(usage.query.names)

@@ -1,4 +1,4 @@
-"""Lets a query search JSON whose writer has escaped characters.
+"""Helps a query to search JSON text in which the producer has escaped characters, such as non-ASCII letters.
 
 The column `_value` keeps the stored text, because queries may export it. The SQL function `unescape` resolves the
 escapes. If escapes could make a search miss a match, a warning suggests that function.

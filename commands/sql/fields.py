@@ -36,15 +36,20 @@ class FieldCounter:
         self._db, self._table = db, table
 
     def count_by(self, path: FieldPath, expression: str) -> Counter[Any]:
-        """Counts a field's non-null values by the result of an SQL expression, in which `j` is the JSON and `x` its
-        text.
+        """Groups a field's non-null values by the result of an SQL expression, and returns the size of each group.
+
+        The expression can refer to a value as `j` (JSON) or as `x` (text).
         """
         found = f"json_extract({FIELDS}, {quote(path.json_path, chr(39))})"
         values = f"select {f'unnest({found})' if path.is_repeated else found} as j from {self._table}"
         return self._group(f"select j, j ->> '$' as x from ({values})", expression)
 
     def count_column_by(self, name: str, expression: str) -> Counter[Any]:
-        """Counts the values of `_key` or `_value` by the result of an SQL expression, in which `x` is the value."""
+        """Groups the values of the column `_key` or `_value` by the result of an SQL expression, and returns the size
+        of each group.
+
+        The expression refers to a value as `x`.
+        """
         return self._group(f"select {name} as x from {self._table}", expression)
 
     def _group(self, values: str, expression: str) -> Counter[Any]:

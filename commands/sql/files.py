@@ -1,4 +1,7 @@
-"""Loads the local CSV and JSON files of a query with the readers of `produce`, and reports where DuckDB guesses."""
+"""Loads the local CSV and JSON files that a query names, with the same parsers as `barnabas produce`.
+
+Warns if DuckDB reads a file itself and guesses its column types.
+"""
 
 from __future__ import annotations
 

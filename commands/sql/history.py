@@ -1,7 +1,8 @@
-"""Links the type of a field to its types in the later versions of its schema. Pure.
+"""Tracks how the type of a field changes through the later versions of its schema. Pure.
 
-Versions are not compared in pairs. Each is matched against one combined summary of all later versions, so the work
-grows only with the total size of the schemas. Nested fields are matched on first use, because types may recurse.
+Comparing every pair of versions would be too slow. Instead, each version is matched against one combined summary of all
+later versions, so the work grows only with the total size of the schemas. Nested fields are matched on first use,
+because types may be recursive.
 """
 
 from __future__ import annotations
@@ -63,7 +64,7 @@ class UnionNames(NamedTuple):
 
 
 class History:
-    """The type of a field in one version, with a link to the next version that has the field."""
+    """The type of a field in one schema version, linked to its type in the next version that has the field."""
 
     def __init__(self, type_: FieldType, newer: History | None = None, name: str = "") -> None:
         """Links a field's type to the `newer` version. `name` is the field's name in this version, if it is in a
@@ -75,7 +76,7 @@ class History:
 
     @_summary
     def fields(self, later: RecordFields | None) -> RecordFields:
-        """The record's fields in this version and all later ones.
+        """The fields that this type has as a record, collected from this schema version and all later ones.
 
         Versions in which the type is not a record are skipped.
         """
@@ -84,7 +85,10 @@ class History:
 
     @_summary
     def elements(self, later: Mapping[Kind, History] | None) -> Mapping[Kind, History]:
-        """The history of the element type, by container kind (array or map), from this version on."""
+        """The history of this type's elements, from this schema version on.
+
+        There is one entry for the versions in which the type is an array, and one for those in which it is a map.
+        """
         later, kind = later or {}, self.type.kind
         if kind not in (Kind.ARRAY, Kind.MAP):
             return later
@@ -113,7 +117,7 @@ class History:
 
     @_summary
     def until_rename(self, later: History | None) -> History:
-        """Returns this field's history, cut off before the first later version in which the field has another name."""
+        """Returns this field's history up to its next rename. Versions from the rename on are dropped."""
         return History(self.type, later if later and later.name == self.name else None, self.name)
 
 
@@ -124,12 +128,13 @@ class RecordFields:
 
     def __init__(self) -> None:
         self.histories: dict[int, History] = {}
-        """The history of each field, by field id. The fields of the newest version come first.
+        """The history of each field, by field id.
 
-        Each history starts at the oldest covered version that has the field.
+        The fields of the newest schema version come first. Each history starts at the oldest version, among those added
+        so far, that has the field.
         """
         self.own: dict[int, History] = {}
-        """The histories of only those fields that the oldest covered version has, by field id."""
+        """The histories of the fields that exist in the oldest schema version added so far, by field id."""
         self.newest: dict[int, History] | None = None
         self._by_number: dict[int | None, int] = {}
         self._by_name: dict[str, int] = {}
@@ -154,11 +159,12 @@ class RecordFields:
         return result
 
     def _match(self, members: Mapping[str, FieldType]) -> dict[str, int]:
-        """Matches an older version's `members` with later versions' fields, and returns the field ids by name.
+        """Matches the fields of an older schema version (`members`) with the fields of later versions. Returns the
+        field id for each name.
 
-        The rules apply in this order: the same Protobuf field number, the same name if no alias claims it, an Avro
-        alias, and the same name. So, as in Avro's specification, an alias wins over a new field that reuses the old
-        name.
+        The first of these rules that finds a later field applies: (1) it has the same Protobuf field number; (2) it has
+        the same name, and no field lists that name as an alias; (3) it lists the name as an Avro alias; (4) it has the
+        same name. So, as in Avro's specification, an alias wins over a new field that reuses the old name.
         """
 
         def find_unchanged(name: str) -> int | None:
@@ -182,8 +188,9 @@ class RecordFields:
 
 
 class _Reader(NamedTuple):
-    """A union branch that can read the values of older branches. Among candidates, the one that sorts lowest is
-    used.
+    """A union branch of a later schema version that can read values written as an older branch.
+
+    If several branches can, the tuple that sorts first is used.
     """
 
     version: int
@@ -193,7 +200,7 @@ class _Reader(NamedTuple):
 
 
 class UnionBranches:
-    """The branches of a union in one version, and an index of those in all later ones."""
+    """The branches of a union in one schema version, with an index of the union's branches in all later versions."""
 
     def __init__(self) -> None:
         self.own: dict[str, History] = {}
@@ -221,7 +228,11 @@ class UnionBranches:
         return result
 
     def _find_reader(self, branch: FieldType, siblings: Mapping[str, FieldType]) -> History | None:
-        """Returns the branch that reads values written as `branch`, in the next version that has one, or None."""
+        """Finds the union branch that reads values written as `branch`, in the nearest later schema version that has
+        such a branch.
+
+        Returns that branch's history, or None.
+        """
         label = branch.label
         keys: list[tuple[str, ...]] = [("kind", branch.kind)]  # The branches of a JSON Schema have no names.
         if label:

@@ -1,7 +1,7 @@
-"""Column lineage: finds the columns and nested fields whose values an expression passes on. Pure.
+"""Finds the table columns and nested fields from which an SQL expression takes its values (column lineage). Pure.
 
-It follows aliases, subqueries, CTEs, lambdas and `unnest`. It runs before the tables are read, so an unqualified name
-counts for every table of its SELECT.
+The analysis follows aliases, subqueries, CTEs, lambdas and `unnest`. It runs before the tables are read, when their
+columns are still unknown. So an unqualified column name is attributed to every table of its SELECT.
 """
 
 from __future__ import annotations
@@ -141,8 +141,9 @@ class Lineage:
         return found
 
     def _find_cte(self, table: Node) -> Node | None:
-        """Returns the CTE that a table reference names, or None. Inside the CTE's own definition, its name means the
-        topic.
+        """Returns the CTE that a table reference names, or None if it names no CTE.
+
+        Inside a CTE's own definition, the CTE's name refers to the topic of that name.
         """
         ancestors = [] if table["schema_name"] else list(self._ancestors(table))
         entries = (each for outer in ancestors for each in outer.get("cte_map", {}).get("map", ()))
@@ -175,9 +176,10 @@ def _is_lambda_of(node: Node, variable: str) -> bool:
 
 
 def _apply(node: Node, first: set[Access], others: list[Node]) -> set[Access]:
-    """Returns the columns and fields whose values a function or operator passes on.
+    """Returns the columns and nested fields from which the result of a function call or operator comes.
 
-    `first` has the columns and fields that its first argument passes on, and `others` are its other arguments.
+    `first` holds the columns and fields from which the first argument comes, and `others` are the remaining arguments.
+    For example, if `first` is the column `a`, then `a->'b'` comes from the field `a.b`.
     """
     text = literal_of(others[0]) if others else ""
     step = text if text and others[0]["literal"]["kind"] == "STRING" else ELEMENT

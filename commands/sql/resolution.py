@@ -1,8 +1,9 @@
-"""Resolves a decoded value to the newest version of its schema, with promotions, defaults and aliases. Pure.
+"""Converts a decoded value to the newest version of its schema, applying type promotions, defaults and aliases. Pure.
 
-The result is JSON for DuckDB, in which 64-bit integers and NaN lose their quotes. Decimals keep them, because DuckDB
-would round them. Unlike a reader of Avro or Protobuf, it keeps the fields that the newest version has dropped, and it
-never narrows a number. A change that has no conversion leaves the value as it was written.
+The result is JSON for DuckDB. In it, 64-bit integers and NaN are not quoted. Decimals stay quoted, because DuckDB would
+round them otherwise. Unlike an Avro or Protobuf reader, the conversion keeps fields that the newest version has
+dropped, and never narrows a number. If a type has changed in a way that cannot be converted, the value stays as it was
+written.
 """
 
 from __future__ import annotations
@@ -24,7 +25,10 @@ _INTERVAL: Final = FieldType(Kind.DURATION, scale=3)
 class Branch(NamedTuple):
     resolution: Resolution
     named: dict[str, Resolution]
-    """The struct fields under which the query selects this branch by name, as in `u.Sold`, each with its conversion."""
+    """The names by which the query selects this union branch, such as `Sold` in `u.Sold`.
+
+    Each name maps to the conversion that produces the struct field of that name.
+    """
 
 
 class _Field(NamedTuple):
@@ -42,8 +46,9 @@ class Resolution:
     def __init__(
         self, history: History, language: str, usage: FieldUsage, warnings: set[str], *, is_branch: bool = False
     ) -> None:
-        """Chooses the conversion for a field. `convert` adds to `warnings` when it meets a value that Avro readers
-        disagree on.
+        """Chooses the conversion for a field.
+
+        Later, `convert` adds a message to `warnings` if it meets a value that Java and fastavro would read differently.
         """
         self._history, self._language, self._warnings = history, language, warnings
         self.usage, self.path = usage, usage.path
@@ -59,7 +64,9 @@ class Resolution:
 
     @cached_property
     def members(self) -> dict[str, Resolution]:
-        """The fields of a record, or the ELEMENT of an array or a map."""
+        """The conversions for this value's parts: one for each field name of a record, or one under the key ELEMENT for
+        an array or a map.
+        """
         if self.type.kind is Kind.RECORD:
             return {each.name: each.resolution for each in self._fields}
         element = self._history.elements[self.type.kind]
@@ -71,7 +78,8 @@ class Resolution:
     def branches(self) -> dict[str, Branch]:
         """The conversion for each branch of the union, by its label in the writer's schema.
 
-        If the union becomes a struct or the table's columns, branches that only the newest version has are appended.
+        If the union is presented as a struct, or as the table's columns, the result also includes the branches that
+        exist only in the newest schema version.
         """
         found = {label: self._branch(each) for label, each in self._history.branches.own.items()}
         if self.layout and (self.layout.is_struct or not self.path):
@@ -113,9 +121,10 @@ class Resolution:
         self.convert = convert_and_warn
 
     def _find_layout(self) -> UnionLayout | None:
-        """Returns the union layout of an Avro field, or None if it needs none.
+        """Returns how an Avro union field is presented to the query, or None if the field is not treated as a union.
 
-        A query that names a branch needs the layout even in versions where the union has become a single type.
+        If the query names a branch, a layout is needed even for schema versions in which a single type has replaced the
+        union.
         """
         is_union = self._history.is_ever_union
         if not is_union and (self._writer.kind is Kind.MAP or not self.usage.next_steps):

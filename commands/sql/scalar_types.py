@@ -16,10 +16,10 @@ _NULL_MARKER: Final = f"x in ({', '.join(quote(each, chr(39)) for each in NULL_M
 LAYOUT: Final = f"""case when {NUMERIC_TEXT} and not regexp_matches(x, '[.][0-9]+[.][0-9]{{4}}$')
     then regexp_replace(x, '[0-9]', '0', 'g') when {_NULL_MARKER} then null
     when regexp_matches(x, '^[0-9][0-9]?[-/.][0-9][0-9]?[-/.][0-9]{{4}}') then '{REGIONAL_DATE}' else '' end"""
-"""The SQL expression that classifies the string `x` by its format.
+"""An SQL expression that classifies the string `x` by its format.
 
-The result is the text with all digits replaced by 0 for a number, REGIONAL_DATE for a date such as 31.01.2026, NULL for
-a null marker such as NA, and "" for anything else.
+For a number, the result is the text with every digit replaced by 0, such as `00.0` for `12.5`. For a date such as
+31.01.2026, it is REGIONAL_DATE. For a null marker such as NA, it is NULL. For anything else, it is an empty string.
 """
 _EXPONENT: Final = "coalesce(try_cast(regexp_extract(x, '[eE]([-+]?[0-9]+)$', 1) as int), 0)"
 _SCALE: Final = rf"(len(regexp_extract(x, '\.([0-9]*[1-9])', 1)) - {_EXPONENT})"
@@ -91,9 +91,10 @@ def has_regional_dates(layouts: Counter[str]) -> bool:
 
 
 def sorts_unlike_numbers(layouts: Counter[str]) -> bool:
-    """Whether a text column mostly holds numbers that would sort differently as text. `layouts` counts each LAYOUT.
+    """Whether a text column mostly holds numbers, and sorting them as text would give the wrong order.
 
-    Positive numbers that all have the same layout sort correctly.
+    `layouts` counts the values by their digit pattern (see LAYOUT). Positive numbers that all have the same pattern
+    sort correctly as text.
     """
     numbers = [each for each in layouts if each and each != REGIONAL_DATE]
     return (len(numbers) > 1 or any("-" in each for each in numbers)) and layouts[""] <= sum(
@@ -102,8 +103,9 @@ def sorts_unlike_numbers(layouts: Counter[str]) -> bool:
 
 
 def describe_misfit(type_: str) -> str | None:
-    """Returns the SQL condition under which casting the text `x` to `type_` fails or rounds, or None if it never
-    does.
+    """Returns an SQL condition that is true if casting the text `x` to `type_` would fail or round.
+
+    Returns None if the cast is always exact.
     """
     if type_ in (TEXT, "JSON"):
         return None

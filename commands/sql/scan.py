@@ -1,4 +1,4 @@
-"""Reads the committed records of a topic within bounds, up to its end when the query started."""
+"""Reads the committed records of a topic that a query needs. Records written after the query started are not read."""
 
 from __future__ import annotations
 
@@ -24,7 +24,9 @@ STALL_S: Final = 30.0
 class Ranges(NamedTuple):
     offsets: dict[TopicPartition, range]
     open_transactions: Offsets
-    """The offsets at which an open transaction ends a range early."""
+    """For each partition whose range is cut short by an open transaction, the offset at which that transaction
+    begins.
+    """
 
 
 def find_ranges(client: Client, topic: str, bounds: Bounds) -> Ranges:

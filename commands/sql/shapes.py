@@ -55,9 +55,10 @@ _TEXT_TYPES: Final = {
 
 
 class _Subscripts(Enum):
-    """Whether the subscript `x[n]` counts from 0 or from 1 below a field.
+    """Whether the subscript `x[n]` counts from 0, as in JSON, or from 1, as in SQL lists, for the arrays inside a
+    field.
 
-    Nested unions and recursive records count from 0, because they were JSON up to 0.6.0.
+    Inside nested unions and recursive records it counts from 0, because these were plain JSON up to release 0.6.0.
     """
 
     UNDECIDED = auto()
@@ -82,7 +83,10 @@ class Shape:
     has_decimals: bool = False
     """Whether the field has decimals, which are stored as strings to keep all digits."""
     is_union: bool = False
-    """Whether a schema allows several types for the field, so that none of them counts as an outlier."""
+    """Whether a schema allows several types for the field.
+
+    If so, values of a rare type are valid, and are not turned into NULL.
+    """
     has_json_form: bool = False
     """Whether the field is a union or a recursive record, which a query may treat as plain JSON."""
     is_open: bool = False
@@ -239,7 +243,10 @@ def _is_unnamed_recursion(field_: Resolution, usage: Usage, depth: int) -> bool:
 
 
 def _is_recursive(record: FieldType) -> bool:
-    """Tells whether a record has too many nested fields to expand, as recursive types do."""
+    """Whether a record type is nested too deeply, or has too many nested fields, to be expanded into columns.
+
+    This is true of every recursive type.
+    """
     level = [record]
     for _ in range(_RECURSION_DEPTH):
         level = [member for each in level for member in each.members.values()]

@@ -21,8 +21,9 @@ from commands.sql.syntax import quote
 CHUNK_ROWS: Final = 120_000
 CHUNK_BYTES_MAX: Final = 16 << 20
 _CHUNKS_IN_MEMORY: Final = 64
-"""The ratio of the memory limit to the largest chunk of rows. A query holds several copies of a chunk in each
-thread.
+"""How many chunks of rows must fit into the memory limit.
+
+This bounds the size of a chunk, because a query holds several copies of a chunk in each thread.
 """
 _TEXT: Final = "coalesce(try(decode({0})), {0}::text)"
 _INTEGERS: Final = {

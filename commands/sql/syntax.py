@@ -46,7 +46,10 @@ def walk(tree: object) -> Iterator[Node]:
 
 
 def operands(node: Node) -> Iterator[Node]:
-    """Yields the nearest expressions inside a node. Of a function, the arguments come first."""
+    """Yields the expressions directly inside a syntax tree node, without descending into them.
+
+    For a function call, the arguments come first.
+    """
     for value in {"arguments": [], **node}.values():
         for each in value if isinstance(value, list) else [value]:
             if isinstance(each, dict):
@@ -89,7 +92,8 @@ class Query:
     def find_bounds(self, table: Node) -> Bounds:
         """Returns the bounds on partition, offset and time that the query's WHERE clause sets for a table.
 
-        Only comparisons with constants count, joined by AND, in a SELECT from this table alone.
+        A condition is used only if it compares with a constant, is joined to the others by AND, and belongs to a SELECT
+        that reads no other table.
         """
         bounds = Bounds()
         select = next((each for each in self.nodes if each.get("from_table") is table), {})

@@ -36,7 +36,11 @@ class TopicTable(Table):
         self._sources = {part: Source(topic, part) for part in ("key", "value")}
         self._versions: SchemaVersions | None = None
         self._resolutions: dict[tuple[SchemaId, str | None], tuple[Resolution, bool]] = {}
-        """The resolution for each schema id and Protobuf message, and whether that schema leaves types open."""
+        """A cache by (schema id, Protobuf message name).
+
+        Each value holds the conversion to the newest schema version, and whether values must be inspected because the
+        schema does not fix all their types.
+        """
         self._disagreements: set[str] = set()
         self._undecoded: Counter[tuple[str, str]] = Counter()
         self._versions_error: ClientError | None = None
@@ -106,7 +110,7 @@ class TopicTable(Table):
             )
 
     def _count_missed_tombstones(self) -> int:
-        """Counts the deleted keys for which compaction will keep an earlier record.
+        """Counts the keys that have a tombstone, but whose earlier record compaction will not delete.
 
         This happens if a key's tombstone is in another partition than the earlier record, or encodes the key
         differently.
@@ -125,8 +129,10 @@ class TopicTable(Table):
         return int(self._context.workspace.db.execute(f"select count(*) from ({repeated})").fetchall()[0][0])
 
     def _read_value(self, value: Data, headers: Headers) -> tuple[Data, bool, Data]:
-        """Decodes a record's value. Returns its text, whether it is a JSON object, and its resolved form if that
-        differs.
+        """Decodes a record's value.
+
+        Returns three things: the value as text, whether it is a JSON object, and the value converted to the newest
+        schema version. The last is None if the conversion changes nothing.
         """
         decoded = self._decode(value, headers, "value")
         if decoded is None:

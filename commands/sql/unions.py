@@ -1,4 +1,4 @@
-"""Lays out the values of an Avro union for a query. Pure.
+"""Decides how the values of an Avro union are presented to a query: as columns, a struct, a scalar or JSON. Pure.
 
 The layout depends on how the query uses the union:
 
@@ -30,21 +30,23 @@ class UnionLayout:
         names_fields = Kind.RECORD in kinds and not may_name_elements
         self.is_struct = bool(self.branch_names or names_fields) and not usage.is_json
         self.hidden_fields = {name for each in self.branch_names for name in self._fields.get(each.lower(), ())} - steps
-        """The record fields left out of the union's struct, because their names differ from a branch's only in letter
-        case.
+        """The record fields that are left out of the union's struct because of a name clash.
+
+        SQL ignores letter case, so a field `sold` would clash with a branch `Sold` that the query selects.
         """
 
     def keeps_label(self, value: object) -> bool:
-        """Whether a JSON value stays wrapped in its union branch's name.
+        """Whether a union value keeps its JSON wrapper, as in `{"Sold": {...}}`, which names the branch.
 
-        False if the query names one of the value's fields.
+        The wrapper is dropped if the query names one of the value's fields directly.
         """
         return not isinstance(value, dict) or self._steps.isdisjoint(value)
 
     def find_names(self, branches: History) -> list[str]:
         """Returns the names, as the query spells them, by which the query selects any of these branches.
 
-        Letter case is ignored, unless a record field has the same name as a branch.
+        Names are matched regardless of letter case. But if a record field and a branch have the same name apart from
+        case, the case must match.
         """
         names = {}
         for step in sorted(self._steps):

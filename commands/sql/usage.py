@@ -20,7 +20,7 @@ _SORTING: Final = re.compile(
 )
 _MATCHING: Final = re.compile(r"!?~~[*~]?|.*like.*|regexp_.*|starts_with|ends_with|contains|lower|upper|len|length")
 _PASSING: Final = re.compile(r"unnest|first|last|any_value|list|ifnull|nullif|->|.*_extract|map_values")
-"""Matches the SQL functions whose result has the type of a column, or of a part of it."""
+"""Matches the names of SQL functions that return a column's value, or a part of it, with its type unchanged."""
 
 
 @dataclass
@@ -54,7 +54,7 @@ class Usage:
         return self.has_all or self.spells_out(names[:end])
 
     def spells_out(self, path: Sequence[str]) -> bool:
-        """Whether the query's column references name each step of a field's path."""
+        """Whether the query names a nested field explicitly, with every step of its path, as in `customer.city`."""
         names = [each.lower() for each in path]
         return self.names.issuperset(names[:1]) and self.steps.issuperset(pairwise(names))
 
@@ -70,7 +70,10 @@ class FieldUsage(NamedTuple):
 
     query: Usage
     accesses: set[Access]
-    """The query's accesses that reach this field, each with the steps that remain below it."""
+    """The references in the query that lead to this field or into it.
+
+    In each, `steps` holds only the part of the path below this field.
+    """
     path: tuple[str, ...] = ()
     """The field names on the path from the record's value to this field."""
 

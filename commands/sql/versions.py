@@ -17,7 +17,9 @@ from schemas.field_types import FieldType
 VERSIONS_MAX: Final = 1000
 """The most versions of a subject that are considered, counting from the newest."""
 CANDIDATES_MAX: Final = 100
-"""The most later versions that are searched for one that is compatible with a given version."""
+"""How many later versions of a subject are tried, at most, to find the next one that is compatible with a given
+version.
+"""
 _DELETED: Final = 0
 
 

@@ -1,6 +1,7 @@
 """Prints tables in the style of the `rich` library.
 
-`rich` takes half a millisecond per row, so it lays out and draws only the headers. Rows are printed as padded strings.
+`rich` takes half a millisecond per row, which is too slow for long tables. So `rich` only computes the column widths
+and draws the header, and the rows are printed as padded strings.
 """
 
 from __future__ import annotations

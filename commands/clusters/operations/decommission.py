@@ -93,9 +93,9 @@ class _Decommission:
         return self._attempts.code
 
     def _verify(self, votes: VoteRemoval) -> list[int]:
-        """Checks again that the nodes have no replicas, and raises ClientError if they do.
+        """Checks once more that the decommissioned nodes have no replicas, and raises ClientError if they do.
 
-        Returns the other nodes that would stop together with them.
+        Returns the ids of any further nodes that would go down when the decommissioned nodes are stopped.
         """
         nodes = set(self._nodes)
         state = retry(self._client, lambda: observe_for_stop(self._client, nodes))

@@ -1,8 +1,8 @@
-"""`barnabas cluster health`: one line, and an exit code for scripts.
+"""`barnabas cluster health`: prints a one-line summary of the cluster's health, and sets the exit code for scripts.
 
-If the user may not describe the quorum, the disks or some topics, `cluster health` checks the rest. `hidden_topics` in
-its JSON counts those topics, and is null if the user may not describe the cluster. `under_min_isr` is null if the user
-may not read the topic settings that are needed to compute it.
+If the user may not describe the quorum, the disks or some topics, the command checks what it can. In the JSON output,
+`hidden_topics` counts the topics that the user may not describe. It is null if the user may not describe the cluster.
+`under_min_isr` is null if the user may not read the topics' min.insync.replicas.
 """
 
 from __future__ import annotations
@@ -127,7 +127,8 @@ def _await_cluster_files(client: Client, unreachable: Set[int]) -> list[ApplySta
 def _directories(client: Client, nodes: Collection[int]) -> tuple[list[Directory], dict[int, UnreachableError]]:
     """Returns the brokers' log directories, and the error for each broker that does not respond.
 
-    An unresponsive broker stays in the ISR until its session expires, so the metadata does not reveal it.
+    The errors are needed because the metadata does not show that a broker hangs: the broker stays in the ISR until its
+    session expires.
     """
     with client.timeout(BROKER_TIMEOUT_S):
         found, failures = describe_log_dirs(client, nodes)
@@ -137,7 +138,7 @@ def _directories(client: Client, nodes: Collection[int]) -> tuple[list[Directory
 def _count_under_min_isr(client: Client, topics: Collection[Topic]) -> int | None:
     """Counts the partitions below min.insync.replicas, or returns None if the user may not read that setting.
 
-    These partitions are reported as out of sync in either case.
+    Even with None, such partitions are not missed, because they are also counted as out of sync.
     """
     lacking = [topic for topic in topics if any(len(each.isr) < len(each.replicas) for each in topic.partitions)]
     try:
@@ -167,8 +168,9 @@ def _count_unusable(client: Client, topics: Collection[Topic], unreachable: Set[
 
 
 def _ask_scrubbers(client: Client, brokers: Collection[int]) -> dict[int, ScrubStatus]:
-    """Returns the scrub status of each broker that reports one. Apache Kafka does not, and the user needs
-    DescribeConfigs.
+    """Returns the status of each broker's scrubber, the background check for corrupt segments, by broker id.
+
+    A broker is left out if it runs Apache Kafka, which has no scrubber, or if the user lacks DescribeConfigs.
     """
 
     def ask(broker: int) -> list[ScrubStatus]:
@@ -180,9 +182,10 @@ def _ask_scrubbers(client: Client, brokers: Collection[int]) -> dict[int, ScrubS
 
 
 def _quorum(client: Client, expected: Set[int]) -> tuple[Row, Set[int]]:
-    """Returns the health fields of the controller quorum, and the nodes that are known to be running.
+    """Returns the output fields that describe the controller quorum's health, and the ids of the nodes known to be
+    running.
 
-    `has_quorum` is None if the cluster has no quorum API, or denies it to this user.
+    The field `has_quorum` is None if the cluster has no quorum API, or if the user may not call it.
     """
     try:
         liveness = observe_liveness(client, expected)

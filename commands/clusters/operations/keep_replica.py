@@ -127,8 +127,9 @@ class _Planner:
         self._chosen = chosen
         self._moving = reassignments(client)
         self._needed = Counter[tuple[int, str]]()
-        """The disk space that the planned copies need, by broker and log directory. The old logs stay beside the
-        copies.
+        """The bytes of disk space that the planned copies need, by (broker, log directory).
+
+        A copy frees no space, because the old log is kept.
         """
 
     def plan(self, name: TopicPartition, reports: Sequence[ReplicaDifference]) -> PartitionWork:
@@ -165,9 +166,10 @@ class _Planner:
         return PartitionWork(name, topic_id, partition, plan, source, stores_choices, self._discards, discarded)
 
     def _must_discard(self, broker: int, reply: RecopyReply, size: int) -> bool:
-        """Whether the broker must delete its old log to make room for copies of `size` bytes.
+        """Whether the broker must delete its old log to make room for a copy of `size` bytes.
 
-        Raises CannotKeepError if room is lacking, but --discard was not given or the broker does not support it.
+        Raises CannotKeepError if the log would have to be deleted but cannot be, because --discard was not given or the
+        broker does not support it.
         """
         if reply.usable_bytes is None or size <= reply.usable_bytes:
             return False
@@ -204,13 +206,14 @@ def _describe_holders(works: Sequence[PartitionWork]) -> list[str]:
 
 
 def _wait_until_equal(client: Client, resolved: Mapping[TopicPartition, int], attempts: Attempts) -> None:
-    """Waits until the brokers report that the repaired replicas are equal, or their comparison stops advancing.
+    """Waits until the brokers report that the repaired replicas are equal, or until the brokers' comparison makes no
+    more progress.
 
-    Each partition that is not equal by then is recorded as a failure in `attempts`.
+    Each partition whose replicas still differ is recorded as a failure in `attempts`.
 
-    `resolved` maps each partition to the offset of the difference that was repaired. Brokers may keep reporting it for
-    a while. A difference at a later offset may be outdated too, so it counts only after the broker has had time to
-    recheck it.
+    `resolved` maps each partition to the offset of the difference that was repaired. Brokers may keep reporting that
+    difference for a while. A reported difference at a later offset may be stale too, so it counts as a failure only
+    after the broker has had time to check it again.
     """
     rows: list[ReplicaDifference] = []
     changed_s, line_due_s = 0.0, time.monotonic() + LINE_INTERVAL_S

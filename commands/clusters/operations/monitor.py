@@ -36,9 +36,10 @@ def say(text: str) -> None:
 
 
 def wait(client: Client, moves: Moves, *, skips_blocked: bool = False) -> None:
-    """Waits until the moves have ended. With `skips_blocked`, it does not wait for a broker that is down.
+    """Waits until the replica moves have ended. With `skips_blocked`, moves that are blocked by a broker that is down
+    are not waited for.
 
-    Raises MoveError if they make no progress because a receiving disk stays full.
+    Raises MoveError if the moves make no progress because a destination disk stays full.
     """
     total = sum(move.copied_bytes for move in moves.values())
     pause_s = FIRST_POLL_S

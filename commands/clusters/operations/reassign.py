@@ -1,5 +1,7 @@
-"""`barnabas cluster reassign`: plans a reassignment, starts it with a throttle and waits for it; or lists, awaits or
-cancels the running ones."""
+"""`barnabas cluster reassign`: plans a reassignment, starts it with a throttle, and waits for it.
+
+It can also list, wait for or cancel reassignments that are already running.
+"""
 
 from __future__ import annotations
 
@@ -104,8 +106,9 @@ def _begin(client: Client, options: argparse.Namespace) -> int:
 def _warn_of_held_up_writes(client: Client, moves: Moves) -> None:
     """Warns about topics that will reject acks=all writes until their new replicas have caught up.
 
-    The effective min.insync.replicas is capped by the number of replicas, and new replicas raise that cap at once. So
-    while they are being copied, a topic whose replication factor grows may have too few replicas in sync.
+    A partition needs min.insync.replicas replicas in sync, but never more than it has. Adding replicas raises that
+    requirement immediately, before the new replicas are in sync. For example, a topic with min.insync.replicas=2 that
+    grows from one replica to three rejects writes until a second replica has caught up.
     """
     needed: dict[str, int] = {}
     with suppress(RefusedError):  # A reassignment does not require the DescribeConfigs permission.
@@ -190,7 +193,10 @@ def _plan_moves(client: Client, topics: Collection[Topic], options: argparse.Nam
 
 
 def _directories(client: Client, partitions: Collection[TopicPartition]) -> list[Directory]:
-    """Returns the log directories with these partitions, as far as the brokers report them."""
+    """Returns the brokers' log directories, each listing its replicas of `partitions`.
+
+    Brokers that do not respond are left out.
+    """
     return describe_log_dirs(client, client.retry(client.view).nodes, partitions)[0]
 
 

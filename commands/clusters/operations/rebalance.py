@@ -88,9 +88,11 @@ def _unrelieved(after: Layout) -> list[tuple[int, str]]:
 
 
 def _usable_layout(found: Observation, excluded: Collection[int]) -> Layout:
-    """Returns the layout to rebalance, with `excluded` brokers cordoned and out-of-sync partitions pinned in place.
+    """Returns the replica layout from which to plan a rebalance. In it, the `excluded` brokers receive no new replicas,
+    and out-of-sync partitions cannot move.
 
-    Raises MoveError if a broker with replicas is down and not excluded, because its return would undo the balance.
+    Raises MoveError if a broker that has replicas is down and not excluded, because the cluster would be unbalanced
+    again when that broker returns.
     """
     layout = found.layout
     holding = {broker for each in layout.partitions.values() for broker in each.replicas}

@@ -114,11 +114,11 @@ def keep_side(client: Client, work: PartitionWork) -> Iterator[Row]:
 
 
 def _discard_logs(client: Client, work: PartitionWork) -> None:
-    """Makes the brokers in `work.discarded` delete their logs, by removing them from the partition and adding them
-    again.
+    """Makes the brokers in `work.discarded` delete their logs, by removing their replicas from the partition and adding
+    them again.
 
-    All of them are removed together. While any differing replica remains, tiering is paused, and the local log might
-    stay too large to copy.
+    All these replicas are removed at once. Tiering is paused as long as any differing replica remains, so the leader's
+    local log might otherwise stay too large to copy.
     """
     name, replicas = work.name, work.before.replicas
     remaining = [each for each in work.plan.order if each not in work.discarded]
@@ -217,8 +217,8 @@ def _announce_choice(client: Client, work: PartitionWork) -> RecopyLog:
 def _copy(client: Client, work: PartitionWork, broker: int) -> RecopyReply:
     """Makes `broker` copy the chosen replica's log, and waits for the result.
 
-    If `broker` holds the chosen replica itself, it saves the records that tiered storage lacks instead. An election or
-    a restart aborts a copy, so a failed attempt is retried.
+    If `broker` holds the chosen replica, it has nothing to copy. Instead, it saves those of its records that are
+    missing from tiered storage. A failed attempt is retried, because an election or a restart aborts a copy.
     """
     for attempt in range(COPY_ATTEMPTS):
         time.sleep(RETRY_S * attempt)

@@ -1,4 +1,6 @@
-"""`barnabas cluster unregister`: removes the registration of a stopped broker, or of a controller that is no voter."""
+"""`barnabas cluster unregister`: removes the registration of a stopped broker, or of a controller that is not a
+voter.
+"""
 
 from __future__ import annotations
 

@@ -93,8 +93,11 @@ def _explain(
 
 
 def _highest(features: Mapping[str, Feature]) -> dict[str, int]:
-    """Returns the features that can be raised, metadata.version first, since others depend on it. kraft.version is
-    raised only when named explicitly, because it changes how the quorum stores its voters."""
+    """Returns the highest supported level of each feature that can be raised, by feature name.
+
+    metadata.version comes first, because other features depend on it. kraft.version is left out: it changes how the
+    quorum stores its voters, so the user must name it explicitly.
+    """
     names = sorted(features, key=lambda name: (name != METADATA_VERSION, name))
     return {
         name: features[name].highest

@@ -22,7 +22,10 @@ from protocol.ids import ZERO_UUID
 
 class VoteRemoval:
     def __init__(self, client: Client, nodes: Collection[int], *, keeps_votes: bool) -> None:
-        """Plans the removal of the nodes from the voters. Raises ClientError if the quorum cannot do without them."""
+        """Plans the removal of `nodes` from the quorum's voters.
+
+        Raises ClientError if the remaining voters would have no working majority, or if the set of voters is static.
+        """
         self._client = client
         status = observe_votes(client)
         self._voters = set(status.voters)
@@ -48,7 +51,10 @@ class VoteRemoval:
         rejoins = {node: joins_automatically(client, node) for node in leaving & self.running_nodes}
         self._watched = {node for node, each in rejoins.items() if each is None}
         self.rejoining = {node for node, each in rejoins.items() if each}
-        """The running nodes with auto-join, which can be removed from the voters only after they have stopped."""
+        """The ids of the running nodes that have controller.quorum.auto.join.enable set.
+
+        They would rejoin at once, so they can be removed from the voters only after they have stopped.
+        """
         self.removed = leaving - self.rejoining
 
     def explain(self, layout: Layout) -> None:

@@ -22,8 +22,9 @@ from protocol.ids import uuid_to_string
 
 AUTO_JOIN: Final = "controller.quorum.auto.join.enable"
 REJOIN_S: Final = 8.0
-"""How long to watch whether a removed voter joins again. With auto-join, it asks within a fetch timeout (2 s by
-default).
+"""How long to watch whether a removed voter rejoins the quorum.
+
+A controller with auto-join asks to rejoin within one fetch timeout, which is 2 s by default.
 """
 POLL_S: Final = 0.5
 COLUMNS: Final = (
@@ -76,7 +77,7 @@ def joins_automatically(client: Client, node: int) -> bool | None:
 
 
 def is_generated(client: Client) -> bool:
-    """Whether the cluster is known to be from `barnabas init`."""
+    """Whether the cluster is known to have been set up by `barnabas init`."""
     values = (_read_setting(client, node, CLUSTER_ID_KEY) for node in client.retry(client.view).nodes)
     return bool(next((each for each in values if each is not None), None))
 
