@@ -20,6 +20,7 @@ Unknown `KAFKA_...` variables and unknown keys in files are only logged: shells 
 written for another version must still start. An unsupported security setting is an error, because a broker that
 silently skips authentication is worse than one that does not start.
 
-`variables.py`, `sasl_variables.py` and `log_variables.py` translate the variables of other Kafka images. Those without
-a prefix or with a path are handled in `ops/docker/files/opt/barnabas/docker/`.
+`variables.py`, `sasl_variables.py` and `log_variables.py` translate the environment variables of other Kafka Docker
+images. Variables that lack the `KAFKA_` prefix, or that name a file, are handled by the scripts in
+`ops/docker/files/opt/barnabas/docker/`.
 """

@@ -43,9 +43,9 @@ class FileContent(msgspec.Struct, frozen=True):
 
 
 class PeerRequest(msgspec.Struct, frozen=True):
-    """A request that the applying process asks its node to send to another broker.
+    """A request that the process which applies the cluster file wants to send to another broker.
 
-    The node returns the response, or the text of an error.
+    The process passes the request to its node. The node sends it, and returns the response or an error message.
     """
 
     broker: int
@@ -60,6 +60,8 @@ class ApplyReport(msgspec.Struct, frozen=True, kw_only=True):
     problems: list[str] = []
     """The reasons why the cluster file was not applied, or only partly."""
     possible_topics: list[str] = []
-    """The words in an invalid cluster file. Any of them may be the name of a topic that the file meant to declare."""
+    """If the cluster file cannot be parsed, the words in it that could be names of the topics that it was meant to
+    declare.
+    """
     is_temporary: bool = False
     """Whether a later attempt may succeed."""

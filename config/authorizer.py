@@ -72,8 +72,10 @@ def problems(config: NodeConfig) -> Iterator[str]:
 
 
 def warnings(config: NodeConfig) -> Iterator[str]:
-    """Yields warnings about super users that look like a list, but count as one name in Kafka. A name may contain
-    commas."""
+    """Yields a warning for each entry of super.users that looks like a comma-separated list of users.
+
+    Kafka separates super users only at semicolons, because a user's name may contain commas.
+    """
     if has_authorizer(config):
         for name in sorted(super_users(config)):
             if _ANOTHER_USER.search(name):

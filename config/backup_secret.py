@@ -31,8 +31,8 @@ class BackupSecret:
 def parse_secret(text: str) -> BackupSecret:
     """Parses a backup secret of 64 hexadecimal digits. Raises ConfigError, which never quotes the text.
 
-    A password is refused, because anyone who reads the store could try guesses offline. So is an empty text: an unset
-    shell variable must not turn the encryption off.
+    A password is not accepted, because anyone who can read the object store could guess it offline. An empty text is
+    rejected too, so that an unset shell variable cannot turn encryption off.
     """
     text, length = text.strip(), 2 * SECRET_BYTES
     if re.fullmatch(rf"[0-9A-Fa-f]{{{length}}}", text):

@@ -105,9 +105,10 @@ def merge_layers(static: Mapping[str, str], *layers: Mapping[str, str]) -> dict[
 
 
 def within_bounds(static: NodeConfig, texts: Mapping[str, str]) -> dict[str, str]:
-    """Returns the settings with each group type's `assignment.interval.ms` clamped to the bounds in `static`.
+    """Returns the settings with each group type's `assignment.interval.ms` clamped to the minimum and maximum that
+    `static` configures.
 
-    A value may have been stored under wider bounds.
+    A stored value can be out of range, because the range may have been wider when the value was stored.
     """
     bounded = dict(texts)
     for kind in ("consumer", "share", "streams"):
@@ -119,9 +120,9 @@ def within_bounds(static: NodeConfig, texts: Mapping[str, str]) -> dict[str, str
 
 
 def usable_settings(settings: Mapping[str, str], *, is_cluster_default: bool) -> dict[str, str]:
-    """Returns the stored settings that this broker can use.
+    """Returns those of the stored dynamic settings that this broker can use.
 
-    Unknown keys are kept, and shown without their value.
+    Unknown keys count as usable. DescribeConfigs shows them without their values.
     """
     return {
         name: text
@@ -144,7 +145,8 @@ def check_key(name: str, text: str, *, is_cluster_default: bool) -> None:
     """Checks that a broker key may be set dynamically to this value, for one broker or for all. Raises ConfigError if
     not.
 
-    An unknown key is accepted, as in a file. Raises UnknownKeyError if it asks for an unsupported security feature.
+    An unknown key is accepted, as it is in server.properties. But if an unknown key asks for an unsupported security
+    feature, UnknownKeyError is raised.
     """
     key = find_broker_key(name)
     if key is None:

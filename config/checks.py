@@ -372,9 +372,10 @@ assert all(name in BROKER_KEYS for pair in _NOT_ABOVE for name in pair)
 
 
 def open_listener_warnings(config: NodeConfig) -> list[str]:
-    """Returns one warning for all listeners that give other machines full access without authentication, or nothing.
+    """Returns a warning if any listener lets other machines connect with full access and without authentication.
 
-    Apache Kafka has no such warning. A node often starts on a laptop and later moves to a network with the same file.
+    The list has at most one warning, which covers all such listeners. Apache Kafka has no such warning. It is useful
+    because a node often starts on a laptop, and later moves to a network with the same settings.
     """
     if has_authorizer(config) and not allows_without_acl(config) and ANONYMOUS not in super_users(config):
         return []
@@ -398,8 +399,10 @@ def _is_open(config: NodeConfig, endpoint: Endpoint) -> bool:
 
 
 def _is_reachable(host: str | None) -> bool:
-    """Whether other machines may be able to connect. Any name but localhost counts, since names are not resolved
-    here."""
+    """Whether other machines may be able to connect to a listener on `host`.
+
+    Host names are not resolved, so every name except localhost counts as reachable.
+    """
     if host is None:
         return True
     try:

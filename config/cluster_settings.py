@@ -1,6 +1,8 @@
-"""Selects the settings that a node shares with its cluster, and merges them across nodes that disagree. No I/O.
+"""Selects the settings in a node's server.properties that should be equal on all nodes, and merges them if nodes
+disagree. No I/O.
 
-Kafka keeps a node's file out of the metadata. So brokers report these settings to `join` and to the backup.
+Kafka does not store server.properties in the cluster metadata. So brokers report these settings themselves, for
+`barnabas join` and for the backup.
 """
 
 from __future__ import annotations
@@ -16,9 +18,9 @@ from config.key_scopes import Scope, find_scope, find_table_name
 from config.safest_values import COMPARED_KEYS, find_differences, list_synonyms, read_value
 
 ClusterSettings: TypeAlias = Mapping[str, str | None]
-"""A node's cluster-level settings as written, by key.
+"""The cluster-wide settings of one node, as text, by key.
 
-Only keys that are set appear; a value is None if it is withheld as a possible secret.
+Keys that are not set are absent. A value is None if it is hidden because it may be a secret.
 """
 
 _URL_WITH_LOGIN: Final = re.compile(r"://[^/\s]*@")
@@ -53,9 +55,10 @@ def is_secret(table_name: str, value: str) -> bool:
 
 
 def report_settings(static: Mapping[str, str], per_broker: Mapping[str, str]) -> dict[str, str | None]:
-    """Returns the cluster-level settings that a broker reports, from its file and its per-broker dynamic settings.
+    """Returns the cluster-wide settings that this broker reports for `barnabas join` and the backup.
 
-    The per-broker settings are included because, like the file, they apply to this node only.
+    They come from its server.properties (`static`) and its own dynamic settings (`per_broker`). The latter are included
+    because they also apply to this node only.
     """
     return select_cluster_settings(merge_layers(static, usable_settings(per_broker, is_cluster_default=False)))
 
@@ -95,8 +98,10 @@ def find_conflicts(nodes: Mapping[int, ClusterSettings]) -> list[Conflict]:
 
 
 def find_safer_values(own: ClusterSettings, other: ClusterSettings) -> dict[str, str]:
-    """Returns the retention and durability settings for which `own` is less safe than `other`, each with the safe value
-    to use instead."""
+    """Returns the retention and durability settings whose value in `own` is less safe than in `other`.
+
+    Each key maps to the safe value that should be used instead.
+    """
     return {each.key: each.safest for each in find_differences({0: own, 1: other}) if each.values[0] != each.safest}
 
 

@@ -1,7 +1,7 @@
 """The settings that decide whether a topic accepts dead letters from share groups.
 
-The broker writes them with its own permissions, so a topic must opt in: its name needs the cluster's prefix, and its
-settings must allow them. Counterpart: ShareGroupDLQStateManager.validateDlqTopic.
+The broker writes dead letters with its own permissions. So a topic must opt in: its name must have the cluster's prefix
+for dead letter topics, and its settings must enable them. Counterpart: ShareGroupDLQStateManager.validateDlqTopic.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ PREFIX: Final = "errors.deadletterqueue.topic.name.prefix"
 AUTO_CREATE: Final = "errors.deadletterqueue.auto.create.topics.enable"
 HEADER_PREFIX: Final = "__dlq.errors."
 VALUE_MISSING: Final = f"{HEADER_PREFIX}value.missing"
-"""The header that explains why a dead letter lacks the original record's value, although its group copies values.
+"""The name of the record header that explains why a dead letter lacks the original record's value.
 
-Kafka does not write this header.
+The header is added only if the share group is configured to copy values. Apache Kafka does not write it.
 """
 
 

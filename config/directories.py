@@ -1,11 +1,12 @@
-"""Resolves non-ASCII directory paths: either as written, or as Apache Kafka has read them.
+"""Decides which directory is meant by a configured path that has non-ASCII characters.
 
-Kafka reads a file as ISO-8859-1, so `Málaga` saved as UTF-8 becomes the directory `MÃ¡laga`. A node that starts from
-the same properties file must find Kafka's data in that directory. If both directories exist, the one with more content
-wins. On a tie, or if neither exists, the written name wins, so data under that name stays in use.
+Apache Kafka reads server.properties as ISO-8859-1. So if the path `Málaga` is saved as UTF-8, Kafka puts its data in
+the directory `MÃ¡laga`. A node that starts from the same file must find that data. If both directories exist, the one
+with more content is used. If they tie, or neither exists, the path is used as written, so data under that name stays in
+use.
 
-A directory name that is not valid UTF-8 is resolved in the same way, because releases before 0.6.0 replaced its invalid
-bytes with U+FFFD, and may have put the data under that name.
+The same choice is made for a path that is not valid UTF-8. Releases before 0.6.0 replaced its invalid bytes with
+U+FFFD, and may have put the data under the resulting name.
 """
 
 from __future__ import annotations
@@ -58,8 +59,9 @@ def replace_surrogates(text: str) -> str:
 
 
 def keep_path_bytes(key: str, value: str) -> str:
-    """Replaces lone surrogates in a setting's value with U+FFFD. In a path, it keeps those that stand for the bytes
-    of a non-UTF-8 file name.
+    """Replaces the lone surrogates in a setting's value with U+FFFD.
+
+    If the setting is a path, the surrogates with which Python represents the bytes of a non-UTF-8 file name are kept.
     """
     is_path = key in PATH_KEYS or _FILE_KEY.fullmatch(key)
     return (_OTHER_THAN_BYTE if is_path else _SURROGATE).sub("\ufffd", value)
@@ -83,7 +85,10 @@ def _split(key: str, text: str) -> list[str]:
 
 
 def _content(folder: str) -> tuple[bool, ...]:
-    """Ranks a directory by its content, from highest to lowest: a node's data, any file, empty, missing."""
+    """Returns a sort key that ranks a directory by its content.
+
+    From highest to lowest: it has a node's data, it has any file, it is empty, it does not exist.
+    """
     path = Path(folder)
     try:
         names = {entry.name for entry in path.iterdir()} if path.is_dir() else None

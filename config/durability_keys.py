@@ -1,5 +1,5 @@
-"""The names of the cluster-wide settings for the minimum replicas of new topics, and for the topics that may be less
-durable.
+"""The names of two cluster-wide settings: the minimum replication factor of new topics, and the list of topics that are
+allowed to be less durable.
 """
 
 from __future__ import annotations

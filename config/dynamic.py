@@ -1,10 +1,12 @@
 """Dynamic configuration of topics, brokers and groups.
 
-A topic's value is the first one found of: the topic's own, this broker's dynamic value, the cluster-wide dynamic
-default, the node's file, the default. On the broker, the key has the synonyms in the table below. `ConfigLayers` holds
-these layers, and provides values, validation and DescribeConfigs entries. Pure; the dynamic values come from the
-metadata image. Counterpart: `DynamicBrokerConfig`, `ServerTopicConfigSynonyms`, `LogConfig.validate`, `GroupConfig`,
-`ConfigHelper` (KIP-226, KIP-339, KIP-412, KIP-1142).
+A topic's setting comes from the first of these layers that has it: the topic's own settings, this broker's dynamic
+settings, the cluster-wide dynamic defaults, server.properties, and the built-in default. In the broker's layers a topic
+key has other names (synonyms), which a table below lists.
+
+`ConfigLayers` holds these layers, and provides values, validation and DescribeConfigs entries. Pure; the dynamic values
+come from the metadata image. Counterpart: `DynamicBrokerConfig`, `ServerTopicConfigSynonyms`, `LogConfig.validate`,
+`GroupConfig`, `ConfigHelper` (KIP-226, KIP-339, KIP-412, KIP-1142).
 """
 
 from __future__ import annotations
@@ -171,8 +173,13 @@ class ConfigLayers:
                 self._topic_defaults[name] = KEEPING_VALUES[name]
 
     def replaced_topic_key(self, ignored: StoredKey) -> str | None:
-        """Returns the topic key whose default is affected by `ignored`, a stored broker setting that cannot be used.
-        That key then defaults to the value that keeps all records. Returns None if no default is affected."""
+        """Returns the topic key, such as `retention.ms`, that would have taken its default from the broker setting
+        `ignored`.
+
+        `ignored` is a stored dynamic setting that this node cannot use. To be safe, the returned topic key then
+        defaults to the value that deletes no records. Returns None if `ignored` does not affect which records are
+        deleted, or if another dynamic setting overrides it anyway.
+        """
         for name in KEEPING_VALUES:
             synonyms = [each.name for each in TOPIC_SYNONYMS.get(name, ())]
             if ignored.name in synonyms:
@@ -187,7 +194,8 @@ class ConfigLayers:
     def topic_values(self, overrides: Mapping[str, str]) -> dict[str, ConfigValue]:
         """Returns the effective value of every topic key, for a topic that sets `overrides`.
 
-        An unparsable value is replaced with the one that keeps all records, or else with the default.
+        An override that cannot be parsed is not used. If its key controls the deletion of records, the key gets the
+        value that deletes nothing. Any other key gets its default.
         """
         values = dict(self._topic_defaults)
         for name, text in overrides.items():
@@ -231,8 +239,8 @@ class ConfigLayers:
         """Returns the configuration that results if `settings` replace the `stored` per-broker or cluster-wide dynamic
         settings.
 
-        A stored value that the node ignores as unusable stays ignored if it is unchanged, so that it does not block
-        other changes.
+        If the node already ignores a stored value as unusable, and `settings` leave that value unchanged, it stays
+        ignored. So it does not block other changes.
         """
         settings = {
             name: text
@@ -266,8 +274,11 @@ class ConfigLayers:
         return _parsed_or(GROUP_KEYS[name], overrides[name], default) if name in overrides else default
 
     def group_number(self, name: str, overrides: Mapping[str, str]) -> int:
-        """Returns the value of a key for a group that sets `overrides`, clamped to the broker's bounds, which may have
-        narrowed since it was set."""
+        """Returns a group's effective value for a numeric key, given the group's `overrides`.
+
+        The value is clamped to the minimum and maximum that the broker allows, because these may have changed since the
+        override was set.
+        """
         value = as_int(self._group_default(name))
         if name in overrides:
             value = as_int(_parsed_or(GROUP_KEYS[name], overrides[name], value))
@@ -277,7 +288,10 @@ class ConfigLayers:
         return value
 
     def capped_in_group(self, overrides: Mapping[str, str]) -> dict[str, int]:
-        """Returns the keys that a group sets beyond the broker's bounds, each with the value in force."""
+        """Returns the keys for which a group's override is outside the range that the broker allows.
+
+        Each key maps to the clamped value that is used instead.
+        """
         bounded = [name for name in overrides if name in GROUP_KEYS and any(_group_bounds(name))]
         in_force = {name: self.group_number(name, overrides) for name in bounded}
         return {
@@ -323,7 +337,7 @@ class ConfigLayers:
     def _set_broker_keys(self) -> dict[str, ConfigKey]:
         """The definitions of the broker keys that are set in any layer.
 
-        They are cached, because watchers ask for a few keys at every check.
+        They are cached, because `doctor --watch` describes a few keys at every check.
         """
         texts = merge_layers(self.static.original, self.cluster_default, self.broker)
         return {name: _broker_key(name) for name in texts}
@@ -426,7 +440,10 @@ def _broker_key(name: str) -> ConfigKey:
 
 
 def _check_repetitions(key: ConfigKey | None, text: str) -> None:
-    """Rejects duplicates in a new list value, as Kafka does. Files and stored values may have them."""
+    """Rejects duplicate entries in a new value of a list setting, as Kafka does.
+
+    Values from server.properties, and values that are already stored, may have duplicates.
+    """
     if key is None or key.type is not Type.LIST or not text.strip():
         return
     if len(as_list(key.parse(text))) <= text.count(","):

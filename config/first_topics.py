@@ -39,7 +39,8 @@ def first_topics(environ: Mapping[str, str]) -> list[FirstTopic]:
 def _unquote(text: str) -> str:
     """Strips the quotes around a variable's value.
 
-    Compose keeps the quotes of `- KEY="VALUE"`, and the original image's shell script removes them.
+    Docker Compose passes on the quotes in `- KEY="VALUE"`. The wurstmeister/kafka image removes them, so existing
+    Compose files may have them.
     """
     quoted = re.fullmatch(r"""\s*(?:"([^"]*)"|'([^']*)')\s*""", text)
     return text if quoted is None else quoted[1] or quoted[2] or ""

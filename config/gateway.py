@@ -1,4 +1,6 @@
-"""Decides which gateway services a node offers, on which ports, and through which listener they reach the cluster."""
+"""Decides which HTTP services (console, schema registry, REST proxy) a node offers, on which ports, and through which
+listener they reach the cluster.
+"""
 
 from __future__ import annotations
 
@@ -34,9 +36,10 @@ class ServiceBinding(NamedTuple):
 
 
 def service_bindings(config: NodeConfig) -> Iterator[ServiceBinding]:
-    """Yields the services of a node. Raises ConfigError if a service's file cannot be read.
+    """Yields the HTTP services that a node runs, each with its address and properties. Raises ConfigError if a
+    service's properties file cannot be read.
 
-    They are enabled by default only on a single node whose listeners the user has not configured.
+    By default, the services are enabled only on a single node whose listeners the user has not configured.
     """
     listeners = config.sources.get("listeners")
     is_plain = listeners in (BUILT_IN, "--port") and is_single_node(config)
@@ -63,7 +66,11 @@ def service_bindings(config: NodeConfig) -> Iterator[ServiceBinding]:
 
 
 def is_customized(config: NodeConfig, binding: ServiceBinding) -> bool:
-    """Whether a client that reaches and trusts the node's listeners may still be unable to use the service."""
+    """Whether an HTTP service has its own host, key store or client authentication, different from the node's
+    listeners.
+
+    If so, a client that can connect to the node may still be unable to use the service.
+    """
     properties = binding.properties
     return (
         properties.get("ssl.keystore.location") != config.original.get("ssl.keystore.location")

@@ -20,8 +20,10 @@ class Scope(Enum):
     CLUSTER = auto()
     """A cluster-wide setting. `join` copies it from the running nodes, and `restore` copies it from the backup."""
     STORED = auto()
-    """A setting that is stored in the cluster's metadata or in the cluster key. It is not copied to a node's file,
-    where it would go out of date."""
+    """A setting whose value is stored in the cluster's metadata, or in the cluster key file from `barnabas init`.
+
+    It is not copied to a new node's server.properties, because the copy would go out of date.
+    """
     SIZE = auto()
     """A setting that depends on the number of nodes, and is computed again for a new node."""
     MACHINE = auto()

@@ -121,9 +121,9 @@ def parse_map(key: str, text: str) -> dict[str, str]:
 def effective_protocol_map(
     protocols: dict[str, str], is_explicit: bool, controller_names: list[str], listener_entries: list[str]
 ) -> dict[str, str]:
-    """Returns the effective protocol map.
+    """Returns the effective listener.security.protocol.map.
 
-    If no map is set and all listeners are plaintext, controller listeners need no entry.
+    If the user has set no map and all listeners are plaintext, the controller listeners are added as PLAINTEXT.
     """
     secured = {"SSL", "SASL_SSL", "SASL_PLAINTEXT"}
     names = {entry.partition(":")[0].upper() for entry in listener_entries}

@@ -1,7 +1,7 @@
 """Detects likely mistakes in a properties file: misspelt keys, shell syntax or another format, quoted values.
 
-Like Apache Kafka, the node ignores such keys and takes such values literally. But it names them in a warning, or after
-the errors of an invalid configuration. Pure.
+Like Apache Kafka, the node ignores unknown keys and takes values literally. But it points out the likely mistakes in a
+warning or, if the configuration is invalid, in hints after the errors. Pure.
 """
 
 from __future__ import annotations
@@ -34,8 +34,10 @@ def unknown_key_warning(name: str, value: str, source: str) -> str:
 
 
 def misspelt_folders(config: NodeConfig) -> list[str]:
-    """Returns errors for unknown keys that look like a misspelt data directory key. With the default directory, the
-    node would create an empty cluster instead of opening its data."""
+    """Returns an error for each unknown key that looks like a misspelling of a data directory key, such as log.dirs.
+
+    Ignoring the key would make the node create an empty cluster in the default directory, instead of opening its data.
+    """
     found = []
     for name in unknown_keys(config):
         meant = similar_key(_assigned_variable(name, config.original[name]) or name)
@@ -45,7 +47,9 @@ def misspelt_folders(config: NodeConfig) -> list[str]:
 
 
 def joined_folders(config: NodeConfig) -> list[str]:
-    """Returns errors for missing directories whose names look like several paths."""
+    """Returns an error for each entry of log.dirs that does not exist and looks like several paths with a wrong
+    separator, such as `/a;/b`.
+    """
     return [
         f"log.dirs = {folder}{config.describe_source('log.dirs')}: directories are separated by commas, and none has "
         "this name"

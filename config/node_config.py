@@ -1,9 +1,10 @@
-"""NodeConfig: the configuration of one node, every key parsed to its type and reachable as an attribute.
+"""NodeConfig: the configuration of one node, with each key parsed to its type and available as an attribute.
 
-`config.num_partitions` is the key `num.partitions`: dots and dashes become underscores (attributes.py has the types). A
-few attributes hold more than the raw value of their key, because the key has a synonym or an inner structure; those are
-declared below. `values` has each key's raw value, `original` the texts as they were written. Immutable once built;
-dynamic changes make a new one (`reconfigured`). Counterpart: `KafkaConfig`.
+Dots and dashes become underscores, so the key `num.partitions` is `config.num_partitions`. attributes.py has the types.
+A few attributes, declared below, differ from their key's plain value, because they take a synonym into account or parse
+a structure. `values` has each key's plain value, and `original` has the texts as they were written.
+
+A NodeConfig is immutable. A dynamic change creates a new one (`reconfigured`). Counterpart: `KafkaConfig`.
 """
 
 from __future__ import annotations
@@ -101,9 +102,11 @@ class NodeConfig(BrokerAttributes):
         sources: Mapping[str, str] | None = None,
         insecure_ignore: Collection[str] = (),
     ) -> None:
-        """`sources` says where each text came from, for messages. `insecure_ignore` has the keys of that flag.
+        """Parses the settings in `original`. Raises ConfigError, which lists all problems found.
 
-        Raises ConfigError, which names all problems found."""
+        `sources` says where each setting came from, for error messages. `insecure_ignore` holds the keys that the user
+        has passed to --insecure-ignore.
+        """
         self.original = dict(original)
         self.sources = dict(sources or {})
         self.insecure_ignore = frozenset(insecure_ignore)
@@ -279,7 +282,10 @@ class NodeConfig(BrokerAttributes):
         )
 
     def _first_set(self, *synonyms: tuple[str, int]) -> int:
-        """Returns the value of the first key that has one, in milliseconds. The last key always has a default."""
+        """Returns the value of the first key in `synonyms` that is set, converted to milliseconds.
+
+        Each synonym is a pair of a key and the milliseconds in its unit. The last key always has a default.
+        """
         name, factor = next((name, factor) for name, factor in synonyms if self.values[name] is not None)
         return as_int(self.values[name]) * factor
 

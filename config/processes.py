@@ -104,7 +104,10 @@ def check_ports(configs: Iterable[NodeConfig]) -> None:
 
 
 def _replicas(config: NodeConfig, count: int) -> dict[str, str]:
-    """Returns the replication factor of internal topics for nodes without a file."""
+    """Returns the replication factors and minimum ISRs of the internal topics for a cluster of `count` nodes.
+
+    Only built-in defaults are replaced, never the user's settings.
+    """
     replicas = {
         **dict.fromkeys((*_REPLICAS, _SHARE_REPLICAS), min(3, count)),
         **dict.fromkeys(_MIN_ISR, max(1, min(2, count - 1))),

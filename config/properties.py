@@ -49,15 +49,18 @@ class LoadedConfig(NamedTuple):
 
 
 class UsesZooKeeperError(ConfigError):
-    """The settings are for a ZooKeeper-based broker. Roles and quorum are unknown until the node has asked
-    ZooKeeper."""
+    """Raised when the settings are those of a ZooKeeper-based broker.
+
+    The node's roles and its quorum are then unknown until it has asked ZooKeeper.
+    """
 
     def __init__(
         self, given: Mapping[str, str], warnings: list[str], load: Callable[[Mapping[str, str]], LoadedConfig]
     ) -> None:
-        """`load` builds the configuration once ZooKeeper has supplied the complete settings, which replace `given`.
+        """Creates the error, with what the caller needs to continue after asking ZooKeeper.
 
-        It raises ConfigError.
+        `given` are the user's settings. The caller completes them from ZooKeeper and passes the result to `load`, which
+        builds the configuration or raises ConfigError.
         """
         super().__init__(ONLY_FOR_SERVE)
         self.given = given
@@ -138,7 +141,10 @@ class _Settings:
         self.suspect_values: list[str] = []
         """Warnings about values in the file that may be read differently from how they look."""
         self.missing_logins: list[str] = []
-        """The errors about missing credentials between nodes, which count only if the cluster has other nodes."""
+        """Error messages about missing credentials for connections between nodes.
+
+        They are reported only if the cluster has more than one node.
+        """
         self._applied_variables: set[str] = set()
         self._of_file: list[FileProperty] | None = None
         self._defaults: dict[str, str] = {}
@@ -256,7 +262,10 @@ class _Settings:
             self.suspect_values += [f"{key} ({self.sources[key]}): {each}" for each in news]
 
     def add_derived(self, derived: Iterable[str]) -> None:
-        """Adds derived settings. A key that the user did not set still counts as unset."""
+        """Adds the `KEY=VALUE` settings that processes.py has derived for this node.
+
+        Each key keeps its earlier source, so a key that the user did not set still counts as a default.
+        """
         for each in derived:
             key, _, value = each.partition("=")
             self._set(key, value, self.sources.get(key, BUILT_IN))

@@ -1,9 +1,9 @@
 """Reads a properties file in any common encoding.
 
-Java reads the bytes as ISO-8859-1. Users save UTF-8 or, on Windows, UTF-16, with byte order marks and Unicode
-whitespace, and sometimes pass the wrong file. This module returns the intended text together with Apache Kafka's
-reading of the same bytes, because Kafka may have created a directory under that name (directories.py). Anything that
-cannot be a properties file is rejected with the reason.
+Java reads a properties file as ISO-8859-1. But users save it as UTF-8 or, on Windows, as UTF-16, often with byte order
+marks or Unicode whitespace. This module returns the text that the user intended. It also returns the text as Apache
+Kafka would read it, because Kafka may have created a data directory under the misread name (directories.py). A file
+that cannot be a properties file is rejected with the reason.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def read_properties(file: Path) -> list[FileProperty]:
 
 
 def read_text(file: Path) -> str:
-    """Returns the text of a file that `read_properties` understands, comments included. Raises ConfigError."""
+    """Returns the whole text of a properties file, with comments, in whichever encoding it has. Raises ConfigError."""
     return decode_text(_read(file), "properties file")[0]
 
 

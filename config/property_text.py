@@ -37,7 +37,10 @@ def comment_out(text: str, keys: Collection[str]) -> str:
 
 
 def find_lines(text: str, keys: Collection[str]) -> Iterator[tuple[str, range]]:
-    """Yields each entry of these keys, with its indexes in `split_lines`."""
+    """Finds the entries for `keys` in a .properties text.
+
+    Yields each entry's key and the range of lines that it occupies, as indexes into `split_lines(text)`.
+    """
     lines = split_lines(text)
     for key, _, line in parse_properties(text):
         if key.strip() in keys:

@@ -1,5 +1,8 @@
-"""The cluster-wide settings that `barnabas restore` writes into the metadata. No request can change them, because they
-keep one cluster from writing to the backup or the tiered segments of another."""
+"""The names of the cluster-wide settings that `barnabas restore` writes into the metadata.
+
+These settings keep one cluster from writing to the backup or the tiered segments of another cluster. Therefore no
+request may change them.
+"""
 
 from __future__ import annotations
 
@@ -10,9 +13,15 @@ READ_ONLY: Final = "barnabas.read.only"
 RESTORE_EPOCH: Final = "barnabas.restore.leader.epoch"
 RESTORE_KEYS: Final = frozenset({GENERATION, READ_ONLY, RESTORE_EPOCH})
 TAKE_OVER: Final = "barnabas.backup.take.over"
-"""The key that an operator sets so that a cluster resumes writing its backup after a restored cluster has taken that
-backup over. Unlike RESTORE_KEYS, it can be changed by a request."""
+"""The key with which an operator gives a backup back to the original cluster, after a restored cluster has taken it
+over.
+
+Unlike RESTORE_KEYS, this key can be changed by a request.
+"""
 
 METADATA_OFFSET_GAP: Final = 1_000_000_000
-"""The gap between the end of the original metadata log and the offset at which a restored cluster's metadata log
-continues. Broker epochs are offsets in that log, and the gap keeps them from repeating."""
+"""How many offsets a restored cluster's metadata log skips after the end of the original log.
+
+Broker epochs are offsets in the metadata log. The gap ensures that the restored cluster reuses no broker epoch of the
+original.
+"""

@@ -1,10 +1,10 @@
-"""The retention hold: settings that turn retention off on a node that does not know how long its records should be
-kept. No I/O.
+"""Turns retention off on a node that has existing records, but does not know how long they should be kept. No I/O.
 
-The hold is `log.retention.hours=-1` in the node's file, Kafka's own setting for "forever". So it is in force from the
-first start, and older releases and Apache Kafka obey it. That key is the weakest of the three retention synonyms, so
-any retention that is stored for a topic or the cluster, or added to the file, takes precedence. A second key,
-`barnabas.retention.held`, only records that the operator did not choose this value.
+This is called the *retention hold*. It is `log.retention.hours=-1` in server.properties, which is Kafka's own way to
+say "forever". So it applies from the first start, and older releases and Apache Kafka obey it too. That key has the
+lowest precedence among the three retention keys. So any retention that is set for a topic, for the cluster or in the
+file overrides the hold. A second key, `barnabas.retention.held`, only records that the operator did not choose this
+value.
 """
 
 from __future__ import annotations
@@ -21,9 +21,9 @@ HOLD_SETTINGS: Final[Mapping[str, str]] = {RETENTION_HOURS: FOREVER, HELD: "true
 
 
 def is_held(settings: Mapping[str, str]) -> bool:
-    """Whether the retention hold is in force, so that the operator still has to choose a retention.
+    """Whether retention is turned off only because the operator has not chosen a retention yet.
 
-    `settings` are those in effect on a node.
+    `settings` are the node's effective settings.
     """
     if settings.get(RETENTION_MS) or settings.get(RETENTION_MINUTES):
         return False
@@ -33,10 +33,10 @@ def is_held(settings: Mapping[str, str]) -> bool:
 def choose_first_retention(
     settings: Mapping[str, str], chosen_ms: int | None, *, are_settings_known: bool
 ) -> Mapping[str, str]:
-    """Returns the retention settings to add to the file of a node that gets existing data.
+    """Returns the retention settings to add to the server.properties of a node that starts with existing data.
 
-    If `chosen_ms` is given, it becomes the retention. Otherwise nothing is added if the data's original settings are
-    known or the file already sets a retention. In all other cases retention is turned off (HOLD_SETTINGS).
+    If `chosen_ms` is given, it becomes the retention. Otherwise retention is turned off (HOLD_SETTINGS), with two
+    exceptions in which nothing is added: the data's original settings are known, or `settings` already has a retention.
     """
     if chosen_ms is not None:
         return {RETENTION_MS: str(chosen_ms)}

@@ -27,9 +27,10 @@ def _choose_smallest(values: Sequence[str]) -> str:
 
 
 def _choose_common_policies(values: Sequence[str]) -> str:
-    """Returns the cleanup policies that all values have in common.
+    """Returns the safest of several cleanup.policy values: the policies that all of them contain.
 
-    `compact` and `delete` each remove records that the other keeps, and an empty list removes none.
+    Neither `compact` nor `delete` is safer than the other, because each removes records that the other keeps. An empty
+    result removes no records.
     """
     return ",".join(sorted(set.intersection(*(set(each.split(",")) for each in values))))
 

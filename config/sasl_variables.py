@@ -28,7 +28,7 @@ _SCRAM_MODULE: Final = "org.apache.kafka.common.security.scram.ScramLoginModule"
 
 
 class _NodeLogin(NamedTuple):
-    """The variables and the key with which nodes log in to each other."""
+    """The names of the environment variables and of the setting that configure how nodes log in to each other."""
 
     user_variable: str
     password_variable: str
@@ -52,7 +52,10 @@ class SaslSettings(NamedTuple):
     """The names of the variables that have an effect."""
     warnings: list[str]
     missing_logins: list[str]
-    """The errors about missing credentials between nodes, which count only if the cluster has other nodes."""
+    """Error messages about missing credentials for connections between nodes.
+
+    They are reported only if the cluster has more than one node.
+    """
 
 
 def sasl_settings(environ: Mapping[str, str], given: Mapping[str, str]) -> SaslSettings:
@@ -98,8 +101,11 @@ class _Translation:
             self._default(SCRAM_USERS_KEY, format_scram_users(self._scram_users))
 
     def _inter_broker_listener(self, opened: list[str]) -> str:
-        """Returns the name of the inter-broker listener. If the settings name none, this predicts the listener that a
-        node with ZooKeeper settings will choose later."""
+        """Returns the name of the inter-broker listener.
+
+        If the settings do not name one, returns the listener that a node with ZooKeeper settings will later choose:
+        PLAINTEXT, or else INTERNAL, or else the first of `opened`.
+        """
         named = self._texts.get("inter.broker.listener.name") or self._texts.get("security.inter.broker.protocol")
         return (named or next((name for name in ("PLAINTEXT", "INTERNAL", *opened) if name in opened), "")).upper()
 

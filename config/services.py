@@ -48,9 +48,12 @@ APIS: Final = {api.name: api for api in (REGISTRY, REST)}
 NORMALIZE_KEYS: Final = "normalize.keys"
 """The REST proxy's property that corresponds to a node's `gateway.rest.normalize.keys`."""
 DRY_RUN_HEADER: Final = "barnabas-dry-run"
-"""The HTTP header that stops a request from making a node's schema registry create its topic."""
+"""The HTTP request header that tells a node's schema registry not to create its topic for this request."""
 HEALTH_PATH: Final = "/barnabas/health"
-"""The URL path of the schema registry's health check. It writes nothing, and does not keep a node's gateway running."""
+"""The URL path of the schema registry's health check.
+
+A health check writes nothing, and does not count as activity that keeps an idle gateway process running.
+"""
 GATEWAY_STARTED: Final = "started"
 GATEWAY_STOPS: Final = "stops"
 HEALTH_CHECK_PASSED: Final = "passed"

@@ -1,9 +1,12 @@
-"""Defaults for a node without a file: a single-node cluster on loopback, both broker and controller.
+"""The defaults for a node that starts without a server.properties: a single-node cluster on loopback, in which the node
+is both broker and controller.
 
-The user's settings override them. Custom listeners still get a controller listener. Settings that describe a cluster
-(one role, voters, bootstrap servers) disable these defaults, because one replica of the internal topics is right only
-for one node. Only such a single node formats its directories automatically; see `is_single_node`. Counterpart:
-`config/server.properties` of Apache Kafka with `kafka-storage format --standalone`.
+The user's settings override these defaults. If the user sets the listeners, a controller listener is still added. The
+defaults do not apply if the settings describe a multi-node cluster, by giving only one role, voters or bootstrap
+servers. That is because a single replica of the internal topics is right only for one node.
+
+Only a single node formats its directories automatically; see `is_single_node`. Counterpart: `config/server.properties`
+of Apache Kafka with `kafka-storage format --standalone`.
 """
 
 from __future__ import annotations
@@ -42,11 +45,10 @@ _ONE_NODE = {
 
 
 def settings_at(port: int, *, has_others: bool = False) -> dict[str, str]:
-    """Returns the settings for `--port`, which lets a node run beside another node that uses the default ports. Port 0
-    picks free ports.
+    """Returns the listener and metrics settings that `--port` implies. Port 0 picks free ports.
 
-    With `has_others`, the controller listens on `port + 1`, so that other nodes can find it. Otherwise it takes a free
-    port.
+    The option lets a node run beside one that uses the default ports. If the cluster has other nodes (`has_others`),
+    the controller listens on `port + 1`, so that they can find it. Otherwise the controller takes any free port.
     """
     listeners = [f"PLAINTEXT://127.0.0.1:{port}"]
     if has_others:
@@ -128,8 +130,8 @@ def other_controllers(config: NodeConfig) -> list[Voter] | list[HostPort]:
 def is_own_host(host: str) -> bool:
     """Whether a host name or address belongs to this machine.
 
-    Names are not resolved: a name for several controllers may resolve to only the first while the others are not up
-    yet.
+    Host names are not resolved. A DNS name that stands for several controllers may resolve only to this machine while
+    the other controllers are not up yet.
     """
     if host.lower() in (*_LOCAL_HOSTS, socket.gethostname().lower()):
         return True

@@ -1,9 +1,9 @@
 """Decides which of the stored dynamic settings a node can use. Pure.
 
-A setting was validated when it was stored, but possibly by another release, by a controller that does not know this
-node's file, or before that file changed. If a setting is unusable, only that setting is ignored. If it controls which
-records are deleted, it is replaced with the value that deletes nothing, because the default might delete more than the
-user intended.
+A setting was validated when it was stored, but it can still be unusable. It may have been validated by another release,
+or by a controller that does not know this node's server.properties, or before that file changed. Only the unusable
+setting is ignored. If it controls which records are deleted, it is replaced with the value that deletes nothing,
+because the default might delete more than the user intended.
 
 Counterpart: DynamicBrokerConfig, which discards a whole update if one key contradicts the others.
 """
@@ -92,11 +92,10 @@ def _combine(static: NodeConfig, settings: Mapping[StoredKey, str]) -> tuple[Nod
 
 
 def _culprits(static: NodeConfig, settings: Mapping[StoredKey, str], problems: list[str]) -> list[StoredKey]:
-    """Returns the stored settings to ignore in order to solve the first of `problems`, while causing the fewest new
-    problems.
+    """Chooses the stored settings to ignore, so that the first of `problems` goes away with the fewest new problems.
 
-    This is one setting, or two if both the cluster default and the broker's own value of a key must be ignored. The
-    result is empty if the problem comes from the node's file alone.
+    The result is normally one setting. It is two if a key must be ignored both as a cluster default and as this
+    broker's own value. It is empty if server.properties alone causes the problem.
     """
     candidates = [[key] for key in settings]
     candidates += [

@@ -43,9 +43,9 @@ def decode_text(data: bytes, what: str) -> tuple[str, bool]:
 
 
 def _unmarked_utf_16(data: bytes) -> str | None:
-    """Returns the encoding of a UTF-16 text without a byte order mark, or None.
+    """Detects UTF-16 that has no byte order mark. Returns the encoding, or None if `data` is not UTF-16.
 
-    Most of its characters are ASCII, and so contain a NUL byte. In the wrong byte order, they are not ASCII.
+    The text is assumed to be mostly ASCII. So the right byte order is the one that decodes to mostly ASCII characters.
     """
     if b"\0" not in data or len(data) % 2:
         return None

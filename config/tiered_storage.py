@@ -1,7 +1,9 @@
-"""The settings that choose the store of tiered storage: `barnabas.tiered.url`, and the keys of Aiven's plug-in.
+"""The settings that select the object store for tiered storage: `barnabas.tiered.url`, and the keys of Aiven's tiered
+storage plug-in for Kafka.
 
-The plug-in's keys begin with the prefix in `remote.log.storage.manager.impl.prefix`, normally `rsm.config.`, and mean
-the same as in Apache Kafka. They also apply together with the URL, except for those that name the store.
+The plug-in's keys begin with the prefix in `remote.log.storage.manager.impl.prefix`, normally `rsm.config.`. They mean
+the same as in Apache Kafka. If the URL is set, it takes the place of the keys that name the store, and the plug-in's
+other keys still apply.
 """
 
 from __future__ import annotations
@@ -196,7 +198,8 @@ class PluginSettings:
 def is_requested(config: NodeConfig) -> bool:
     """Whether the settings ask for tiered storage.
 
-    Setting `barnabas.tiered.url` does, unless `remote.log.storage.system.enable` is explicitly false.
+    Setting `barnabas.tiered.url` is enough to ask for it, unless `remote.log.storage.system.enable` is explicitly
+    false.
     """
     if SYSTEM_ENABLE in config.original:
         return config.remote_log_storage_system_enable

@@ -48,7 +48,10 @@ def metadata_keys() -> dict[str, ConfigKey]:
 
 
 def is_metadata_key(name: str, prefix: str) -> bool:
-    """Whether Apache Kafka's metadata manager knows the key. The ones for its Java clients have no effect here."""
+    """Whether `name` is a setting of Apache Kafka's remote log metadata manager.
+
+    This includes the settings for the manager's Java clients, although they have no effect here.
+    """
     if not name.startswith(prefix):
         return False
     name = name.removeprefix(prefix)
@@ -104,7 +107,8 @@ def local_retention(values: Mapping[str, ConfigValue], unit: str) -> int:
 def is_tiered_and_compacted(values: Mapping[str, ConfigValue]) -> bool:
     """Whether a topic is both tiered and compacted.
 
-    A topic cannot set both, but it can inherit a log.cleanup.policy that changes later.
+    A topic cannot be configured with both. But a tiered topic can become compacted if it inherits the broker's
+    log.cleanup.policy, and that changes later.
     """
     return bool(values[ENABLE]) and "compact" in as_list(values["cleanup.policy"])
 

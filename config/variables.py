@@ -145,10 +145,10 @@ def read_environment(environ: Mapping[str, str]) -> EnvironmentSettings:
 
 
 def ignored_security_warnings(environ: Mapping[str, str], applied: Collection[str]) -> list[str]:
-    """Returns warnings about the security-related environment variables that have no effect. Variables that match no
-    key are left out, because they have their own warning.
+    """Returns warnings about security-related environment variables that have no effect.
 
-    `applied` names further variables that do have an effect, although they do not correspond to a key.
+    Variables that look like an unknown key are left out, because they get a separate warning. So are the variables in
+    `applied`, which other code has already used.
     """
     skipped = {
         name
@@ -179,8 +179,9 @@ def zookeeper_settings(environ: Mapping[str, str]) -> dict[str, Setting]:
 
 
 def applied_zookeeper_variables(settings: Mapping[str, Setting]) -> set[str]:
-    """Returns the names of the variables that have an effect, among those from `zookeeper_settings`. bitnami/kafka's
-    TLS variables have none.
+    """Returns the names of the environment variables from which `settings`, a result of `zookeeper_settings`, came.
+
+    Variables without effect, such as bitnami/kafka's TLS variables, are left out.
     """
     protocol = settings["zookeeper.protocol"].value.upper() if "zookeeper.protocol" in settings else ""
     unused = ["zookeeper.tls."]
@@ -227,8 +228,10 @@ def listeners_for(advertised: Setting) -> Setting:
 
 
 def key_of_variable(variable: str) -> str:
-    """Returns the key that a variable names: log.dirs for KAFKA_LOG_DIRS. Two underscores mean one, and three a
-    dash."""
+    """Converts a variable's name to a key: KAFKA_LOG_DIRS becomes log.dirs.
+
+    One underscore becomes a dot, two become an underscore, and three become a dash.
+    """
     return _key_of(variable.removeprefix(BITNAMI_PREFIX).removeprefix(ENVIRONMENT_PREFIX))
 
 
@@ -243,10 +246,10 @@ def properties_in(environ: Mapping[str, str], prefix: str) -> dict[str, str]:
 
 
 def _key_of_sasl_listener(variable: str) -> str | None:
-    """Returns the key for a bitnami/kafka variable, in which the listener names SASL_PLAINTEXT and SASL_SSL keep their
-    single underscore.
+    """Converts a bitnami/kafka variable for the listener SASL_PLAINTEXT or SASL_SSL to its key.
 
-    Returns None for other variables and unknown keys.
+    An underscore normally becomes a dot, but the one inside these listener names must stay. Returns None if the
+    variable is not from bitnami/kafka, or if the key is unknown.
     """
     key = re.sub(r"^(listener\.name\.sasl)\.(?=(plaintext|ssl)\.)", r"\1_", key_of_variable(variable))
     return key if variable.startswith(BITNAMI_PREFIX) and find_key(key) is not None else None

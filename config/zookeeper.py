@@ -7,8 +7,9 @@ from collections.abc import Iterable
 MIGRATED_CLUSTER = "barnabas.migrated.cluster"
 MIGRATED_METADATA = "barnabas.migrated.metadata"
 COMPATIBLE_RELEASE = "barnabas.compatible.release"
-"""The key that names the Apache Kafka release to which a cluster from `barnabas migrate zookeeper` can still be
-rolled back.
+"""The key that holds the Apache Kafka release to which a migrated cluster can still be rolled back.
+
+See `barnabas migrate zookeeper`.
 """
 
 MIGRATION = "`barnabas migrate zookeeper` takes over a cluster of Apache Kafka 2.1 to 3.9 (see its --help)"
@@ -31,7 +32,9 @@ def zookeeper_keys(names: Iterable[str]) -> list[str]:
 
 
 def why_no_zookeeper(names: Iterable[str]) -> str:
-    """Returns the error for ZooKeeper keys, `names`, in settings with neither process.roles nor zookeeper.connect."""
+    """Returns the error message for a configuration that has the ZooKeeper keys `names`, but sets neither process.roles
+    nor zookeeper.connect.
+    """
     return (
         f"{', '.join(names)}: only a broker with ZooKeeper has such keys, and {CONNECT} is not set. Set it, or set in "
         "place of these keys and of broker.id: process.roles=broker,controller, node.id=1, "

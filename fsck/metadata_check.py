@@ -1,7 +1,8 @@
 """Checks a stopped node's metadata log: its records, snapshots, quorum state and bootstrap checkpoint.
 
-Its segments are checked like any log's (fsck/checks). A clean shutdown means nothing for this log: every start replays
-it from the newest snapshot. A node cannot start without its vote, that snapshot, or any later record.
+The segments are checked like those of any other log (fsck/checks). A clean shutdown makes no difference for this log,
+because every start replays it from the newest snapshot. To start, a node needs its quorum state, the newest snapshot,
+and every record after that snapshot.
 """
 
 from __future__ import annotations

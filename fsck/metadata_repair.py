@@ -57,7 +57,10 @@ from storage.log_setup import remote_end_offset
 
 _LOG: Final = TopicPartition(DIRECTORY_NAME.rpartition("-")[0], 0)
 _PRODUCER_IDS_SKIPPED: Final = 1_000_000
-"""How many producer ids a rebuilt metadata log skips: more than its lost part can have allocated."""
+"""How many producer ids to skip when a metadata log is rebuilt.
+
+The number is larger than the lost records can have allocated, so no id is assigned twice.
+"""
 _KEEP_ALL: Final = {"retention.ms": "-1", "retention.bytes": "-1"}
 _SETTINGS: Final[Mapping[str, Mapping[str, str]]] = {
     name: {"cleanup.policy": "compact"} if topic.is_compacted else {**_KEEP_ALL, "cleanup.policy": "delete"}
@@ -104,8 +107,11 @@ def _is_only_voter(metadata: SalvagedMetadata, node_id: int) -> bool:
 
 
 class MetadataStep:
-    """One repair of the metadata log's files. `repair` is called once the backup is synced. The log is then opened and
-    closed, as by a start and a clean shutdown."""
+    """A repair step that changes the files of the metadata log.
+
+    The step backs up the files, and then calls the function `repair`. Finally it opens and closes the log, as a start
+    and a clean shutdown would.
+    """
 
     def __init__(
         self,
@@ -181,7 +187,10 @@ class _Planner:
         *,
         is_alone: bool,
     ) -> None:
-        """`is_alone` says whether to treat this node as the only controller if the voters are unknown."""
+        """Creates the planner.
+
+        `is_alone` says whether to assume that this node is the only controller, in case the voters are unknown.
+        """
         self._files = files
         self._directory = directory
         self._path = f"{directory}/{DIRECTORY_NAME}"
@@ -226,8 +235,11 @@ class _Planner:
         return [*steps, MetadataStep(self._files, self._directory, names, text, now_ms=self._now_ms)], []
 
     def _needless(self) -> list[str] | None:
-        """Returns the files to remove if a valid snapshot makes the damaged files unnecessary: the damaged files, and
-        the segments and snapshots up to the last damaged segment. Returns None if removing them would lose metadata."""
+        """Returns the files whose removal repairs the metadata log, or None if removing files would lose metadata.
+
+        This works if a valid snapshot covers all the damage. The files are the damaged snapshots, and all segments and
+        snapshots up to the last damaged segment.
+        """
         metadata = self._metadata
         if metadata.is_beginning_lost or metadata.left_out or metadata.lacks_committed_end:
             return None
@@ -303,7 +315,10 @@ class _Planner:
         raw.freeze()
 
     def _votes_by_directory(self) -> bool:
-        """Whether the quorum uses kraft.version 1, which keeps the voters only in the log."""
+        """Whether the quorum uses kraft.version 1.
+
+        At that version, the voters are stored only in the metadata log, and not in the quorum-state file.
+        """
         try:
             _, version = decode_quorum_state(read_whole_file(self._files, f"{self._path}/{QUORUM_STATE}"))
         except (DecodeError, OSError):
@@ -316,7 +331,10 @@ class _Planner:
         return Endpoints({name: Address(each.host, each.port) for name, each in listeners.items()})
 
     def _with_folders(self, image: MetadataImage) -> tuple[MetadataImage, list[str]]:
-        """Adds the topics and partitions that are known only from folders, and returns the names of the lost topics."""
+        """Adds topics and partitions to `image` that are missing from the metadata, but have folders on disk.
+
+        Returns the new image, and the names of the added topics.
+        """
         delta = MetadataDelta(image)
         if image.features.metadata_version_level is None:
             for feature, level in self._bootstrap_levels():
@@ -350,8 +368,8 @@ class _Planner:
         return delta.apply(MetadataProvenance()), restored
 
     def _may_have_lost_settings(self) -> bool:
-        """Whether the damage may have removed a surviving topic's retention settings, or all metadata of a tiered
-        topic.
+        """Whether the damage may have destroyed settings that protect records: the retention settings of a topic that
+        still exists, or all metadata of a tiered topic.
         """
         return bool(self._metadata.image.topics.by_id) or self._has_tiering()
 
@@ -359,8 +377,10 @@ class _Planner:
         return any(name.topic == REMOTE_LOG_METADATA_TOPIC for each in self._reports.values() for name in each.logs)
 
     def _tiered_topics(self) -> set[str]:
-        """Returns the topics that must have been tiered, although their settings are lost. They are recognized by a log
-        whose start offset and leader epoch history both begin before its first local segment."""
+        """Returns the topics that must have been tiered, judging by their logs, for use when their settings are lost.
+
+        A log was tiered if its start offset and its leader epoch history both begin before its first local segment.
+        """
         topics = set()
         has_tiering = self._has_tiering()
         for path, report in self._reports.items():

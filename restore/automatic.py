@@ -1,5 +1,6 @@
-"""The automatic restore in `barnabas serve`, for a single node that has empty directories and a backup that ends
-with a clean stop.
+"""Restores a single node automatically when `barnabas serve` starts it with empty directories.
+
+This is done only if the backup shows that the original node stopped cleanly.
 """
 
 from __future__ import annotations

@@ -35,9 +35,10 @@ class Loss(msgspec.Struct, frozen=True, order=True):
     end_offset: int
     reason: str
     is_aborted: bool = False
-    """Whether the records are restored but their transaction is aborted.
+    """Whether the loss is an aborted transaction, rather than missing records.
 
-    Other producers' records in the range stay valid.
+    If True, the records in the offset range are restored, but one producer's transaction is aborted. The records of
+    other producers stay valid.
     """
 
 
@@ -95,7 +96,8 @@ def lost_range(expected: Range, reason: str) -> RangeContent:
 def checked_range(expected: Range, data: memoryview) -> RangeContent:
     """Checks a downloaded range, and returns its intact batches and its damage.
 
-    The range's checksum does not show damage that the log had before the upload, so each batch is checked too.
+    Each batch is checked too, because the checksum of the range does not reveal damage that the log already had before
+    the upload.
     """
     try:
         check_range(expected, data)
@@ -147,7 +149,11 @@ def _has_valid_checksums(data: bytes) -> bool:
 
 
 def _confirmed(batches: Sequence[RecordBatch], expected: Range) -> Iterator[RecordBatch]:
-    """Yields the batches whose offset and leader epoch agree with a neighbour's, or with the ends of the range."""
+    """Yields the batches whose offset and leader epoch are plausible. The CRC covers neither field.
+
+    An offset is plausible if the batch adjoins a neighbouring batch or an end of the `expected` range. An epoch is
+    plausible if it equals a neighbour's epoch or the last epoch of the range.
+    """
     for number, batch in enumerate(batches):
         neighbours = [*batches[max(number - 1, 0) : number], *batches[number + 1 : number + 2]]
         has_offset = (

@@ -52,12 +52,14 @@ _ANOTHER_DIRECTORY: Final = "A restore needs empty directories: remove this one,
 class Progress(msgspec.Struct, frozen=True):
     plan: RestorePlan
     attempt: str
-    """A random id of this restore attempt. It tells these directories apart from others into which the same node may be
-    restored."""
+    """A random id for this restore attempt.
+
+    If the same node is restored into several sets of directories, the id tells them apart.
+    """
     layout: str
     """A digest of the planned position of every downloaded byte, which depends on the node's settings."""
     reads_done: int = 0
-    """How many of the download's reads, in order, are written and synced."""
+    """The number of download requests, counted from the first, whose data has been written and synced."""
     log_sizes: list[int] | None = None
     """The size of each log, once the download is complete. A later attempt must not accept a log that has shrunk."""
     losses: tuple[Loss, ...] = ()

@@ -1,9 +1,9 @@
 """Corrects leader epochs that were damaged before their upload.
 
-No checksum covers a batch's leader epoch. A wrong epoch usually shows by comparison with the neighbouring batches, but
-not in the first or last batch of a backed-up range. In the restored log, such an epoch would make intact batches look
-out of order. So epochs are checked against a second source: the backup point records the epoch at the end of each
-range, taken from the leader's checkpoint.
+No checksum covers a batch's leader epoch. A wrong epoch can usually be detected by comparing it with the neighbouring
+batches, but not in the first or last batch of an uploaded range. In the restored log, such an epoch would make intact
+batches look out of order. So epochs are checked against a second source: for each range, the backup records the last
+epoch, taken from the leader's checkpoint file.
 """
 
 from __future__ import annotations
@@ -24,7 +24,11 @@ class EpochBounds:
         self._epochs = [0, *accumulate((each.last_epoch for each in known), max), new_epoch]
 
     def correct(self, file: File, batches: Iterator[RecordBatch]) -> Iterator[RecordBatch]:
-        """Yields the batches of the file, and overwrites each epoch there that is out of bounds."""
+        """Yields `batches`, which come from `file`.
+
+        If a batch's leader epoch is impossible for its offset, the epoch is overwritten in the file with the nearest
+        possible one.
+        """
         is_changed = False
         for batch in batches:
             number, epoch = bisect_right(self._end_offsets, batch.last_offset), batch.partition_leader_epoch

@@ -1,12 +1,12 @@
-"""Builds the records that remove all members from the restored groups, and keep the groups' offsets within the restored
-logs.
+"""Builds the records that reset the consumer groups of a restored cluster. They remove all members, and move committed
+offsets back into the restored logs.
 
-A consumer that outlived the original cluster has a position beyond the end of the restored log, and would commit it.
-Once it is removed from its group, it has to join again, and continues from the restored offsets. Group epochs jump, so
-that a delayed request cannot match the epoch of a new membership.
+A consumer that survived the original cluster may have a position beyond the end of the restored log, and would commit
+it. Removing the consumer from its group forces it to join again, and to continue from the restored offsets. Group
+epochs are raised by a large step, so that a delayed request cannot match the epoch of a new membership.
 
-Committed offsets can lie beyond a log's end only if the backup point is incomplete, so that this log's data is older
-than the rest.
+A committed offset can lie beyond the end of its log only if the backup point is incomplete, which means that some logs
+in it are older than the rest.
 """
 
 from __future__ import annotations
@@ -44,8 +44,9 @@ _MEMBER_KEYS: Final[Mapping[type[Message], tuple[Any, ...]]] = {
         streams_group.StreamsGroupTargetAssignmentMemberKey,
     ),
 }
-"""For each type of member key, the key types whose records must be deleted first, in the order that a coordinator
-expects.
+"""For each key type of a group member's record, the key types of related records that must be deleted before it.
+
+They are listed in the order that the group coordinator expects.
 """
 _GROUP_KEYS: Final = (
     group.ConsumerGroupMetadataKey,
@@ -111,9 +112,9 @@ def lowered_offsets(
 def lowered_share_states(
     batches: Iterable[RecordBatch], ends: Mapping[tuple[Uuid, int], int]
 ) -> Iterator[CoordinatorRecord]:
-    """Yields snapshots that cut each share partition's state back to its log's end in `ends`.
+    """Yields share snapshot records that remove each share partition's state for offsets beyond the end of its log.
 
-    `batches` are from one partition of `__share_group_state`.
+    `ends` has the log end offsets. `batches` are from one partition of `__share_group_state`.
     """
     states = StoredStates()
     for batch in batches:

@@ -1,7 +1,8 @@
-"""Decides where each byte of a backup goes, and in which reads it is fetched. Pure.
+"""Plans the download of a backup: which read requests to make, and where in the segment files each byte goes. Pure.
 
-A data object holds ranges of many partitions, in no useful order. Their sizes are known, so each gets its place in a
-segment file beforehand. The objects are then read one after another, with few requests, and each byte is written once.
+An object in the backup holds ranges of batches from many partitions, in no useful order. The sizes of the ranges are
+known, so each range is assigned its position in a segment file before the download. The objects can then be read one
+after another with few requests, and each byte is written only once.
 """
 
 from __future__ import annotations
@@ -24,18 +25,25 @@ SKIPPED_BYTES_MAX: Final = 256 << 10
 Reading them is cheaper than another request.
 """
 _SPAN_MAX: Final = RELATIVE_OFFSET_MAX // 2
-"""The most offsets that a restored segment may span.
+"""The most offsets that one restored segment may span.
 
-It is half the limit of an index, because the base offset may lie before the first range.
+This is half of what an offset index can address. The margin is needed because the segment's base offset may be lower
+than its first record's offset.
 """
 
 
 class SegmentLayout(NamedTuple):
     base_offset: int
-    """The segment's base offset. The first batch begins before it if the log starts within that batch."""
+    """The segment's base offset.
+
+    If the log starts inside a batch, the segment's first batch begins before this offset.
+    """
     ranges: Sequence[Range]
     is_trimmed: bool = False
-    """Whether the batches before `base_offset` are left out. Such a segment has one range."""
+    """Whether the downloaded batches before `base_offset` must be dropped.
+
+    If True, the segment consists of a single backed-up range.
+    """
 
 
 class LogLayout(NamedTuple):
@@ -61,7 +69,8 @@ class Read(NamedTuple, Generic[T]):
 def lay_out(name: TopicIdPartition, backup: PartitionBackup, segment_bytes: int, tiered_end: int = 0) -> LogLayout:
     """Divides a partition's backed-up ranges into segments of about `segment_bytes`.
 
-    If `tiered_end` is set, the first segment begins exactly there.
+    `tiered_end` is the offset at which the part in tiered storage ends. If it is not 0, the first segment begins
+    exactly there.
     """
     start_offset = max(backup.log_start_offset, tiered_end)
     segments: list[SegmentLayout] = []

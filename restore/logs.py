@@ -1,8 +1,8 @@
 """Turns the downloaded segments of a partition into a complete log.
 
-The backup has only batches. Log recovery checks them, and builds the indexes, leader epochs and producer state. The
-restore's own records follow in a segment of their own, in the new leader epoch. All of this can be repeated, because it
-begins by removing everything but the downloaded segments.
+The backup contains only batches. Log recovery checks them, and builds the indexes, leader epochs and producer state.
+Records that the restore itself adds, such as transaction markers, go into a separate segment in the new leader epoch.
+The whole process can be repeated after a crash, because it begins by removing everything but the downloaded segments.
 """
 
 from __future__ import annotations
@@ -167,9 +167,9 @@ def _end_transactions(log: Log, plan: RestorePlan, aborted: Collection[int]) -> 
 def _reset_sequences(log: Log) -> None:
     """Removes the idempotent producers from a restored log's producer state.
 
-    A producer that outlived the original cluster continues with a sequence number beyond the restored ones. A broker
-    accepts such a gap only from a producer that it does not know. Other replicas forget the producers when they become
-    leaders.
+    A producer that survived the original cluster continues with a higher sequence number than the restored log has. A
+    broker accepts such a gap only from a producer that it does not know. The partition's other replicas forget the
+    producers when they become its leader.
     """
     state = log.producer_state
     if state.producers:

@@ -1,8 +1,8 @@
 """Aborts the transactions whose marker may be among the lost offsets of a partition.
 
-Without its marker, a transaction would get the outcome of the producer's next one, so aborted records could become
-visible. So if a producer had a transaction open when the lost offsets begin, its next marker is turned into an abort
-marker.
+If a transaction's commit or abort marker is lost, the producer's next marker would decide that transaction too. Aborted
+records could then become visible. So if a producer has a transaction open where the lost offsets begin, its next marker
+is turned into an abort marker.
 """
 
 from __future__ import annotations

@@ -94,8 +94,11 @@ def _is_tiered(values: Mapping[str, str]) -> bool:
 
 
 def _with_schemas_topics(image: MetadataImage, plan: RestorePlan) -> MetadataImage:
-    """Returns the metadata with an empty topic added for each schema registry topic that was created after the backup
-    point. The topic is needed to record the highest schema ids, so that none is assigned twice."""
+    """Returns the metadata with an empty topic added for each schema registry topic that the backup point lacks.
+
+    Such a topic was created after the point. The restore needs it to record the highest schema ids, so that no id is
+    assigned twice.
+    """
     topics, configs = dict(image.topics.by_name), dict(image.configs.resources)
     for name in sorted(plan.highest_schema_ids.keys() - topics.keys()):
         partition = PartitionRegistration(replicas=(-1, -2, -3), directories=(), isr=(), leader=NO_LEADER)
@@ -105,11 +108,11 @@ def _with_schemas_topics(image: MetadataImage, plan: RestorePlan) -> MetadataIma
 
 
 def _registration(broker_id: int, plan: RestorePlan, directory: Uuid) -> BrokerRegistration:
-    """Returns the fenced registration of a restored broker.
+    """Returns the registration of a restored broker, which starts out fenced.
 
-    It has no listeners, which is how the controller recognizes it (`broker/controller/brokers.py`). Together with the
-    directory id, this lets the controller detect a broker that was formatted instead of restored, and keep it from
-    leading with empty logs.
+    The registration has no listeners, which tells the controller that it comes from a restore
+    (`broker/controller/brokers.py`). By comparing directory ids, the controller can then detect a broker that was
+    formatted instead of restored, and keep it from leading with empty logs.
     """
     return BrokerRegistration(
         id=broker_id,

@@ -87,8 +87,11 @@ class NodeRestore:
         self.losses = Losses(skips_damage=skips_damage)
         self._holes: dict[str, list[Hole]] = {}
         self._may_repeat_writes = False
-        """Whether the download is resuming an interrupted restore, and has not synced yet. The ranges written until
-        then may be ones whose sync failed in the interrupted attempt, so a plain sync is not enough for them."""
+        """Whether the download has resumed after an interruption, and has not synced since.
+
+        The data written in this phase may repeat writes whose sync failed in the interrupted attempt. A plain sync is
+        not enough to make such data durable.
+        """
         self._logs = _spread(list(self._led_logs(image)), node.config.log_dirs)
         self._reads = list(plan_reads(self._destinations()))
         self.size = sum(log.size for log in self._logs)
@@ -132,7 +135,10 @@ class NodeRestore:
                     position += each.size
 
     def claim_directories(self, locks: ExitStack, interrupted: Progress | None) -> None:
-        """Locks the directories, and checks that they are still as they were found, and have enough space."""
+        """Locks the directories.
+
+        Then checks that they have enough space, and have not changed since they were inspected.
+        """
         self.node.lock(locks)
         if self.node.read_progress() != interrupted:
             raise RestoreError(f"another restore has written to {self.node.paths[0]} meanwhile")

@@ -12,11 +12,16 @@ from config.single_node import CLUSTER_ID_KEY
 
 class LackingSettings(NamedTuple):
     safer: dict[str, str]
-    """The settings that the node needs, so that it deletes and risks no more data than the original cluster."""
+    """The retention and durability settings that this node needs in order to be as safe as the original cluster, by
+    key.
+    """
     for_start: dict[str, str]
     """The subset of `safer` for which the user has set no value on this node."""
     others: list[str]
-    """The original's other settings, as KEY=VALUE; a secret as KEY."""
+    """The original cluster's other settings that this node lacks, each as KEY=VALUE.
+
+    For a secret, only KEY is given.
+    """
 
     @property
     def warning(self) -> str:

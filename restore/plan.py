@@ -58,12 +58,16 @@ class RestorePlan(msgspec.Struct, frozen=True, kw_only=True):
     """The partitions whose data is older than the rest, because the restored point is incomplete."""
     commits: tuple[PreparedCommit, ...] = ()
     highest_schema_ids: dict[str, dict[str, int]] = {}
-    """The id above which the schema registry continues, by registry topic and schema context."""
+    """The highest schema id that counts as used, by registry topic and schema context.
+
+    The restored registry assigns only higher ids.
+    """
     topics: tuple[str, ...] = ()
     """The names and patterns that select the topics of a partial copy."""
     resets_sequences: bool = False
-    """Whether the restore forgets idempotent producers, because surviving ones may have written records that the
-    point lacks.
+    """Whether the restore removes idempotent producers from the logs' producer state.
+
+    This is needed if producers that are still running may have written records after the backup point.
     """
 
     @property

@@ -1,9 +1,11 @@
-"""Chooses the backup point, decides whether the restore may take over the backup, and makes or finds the plan.
+"""Chooses the backup point to restore, decides whether the restore may take over the backup, and creates or finds the
+restore's plan.
 
-An idle cluster writes nothing to its backup, so only a clean stop recorded in the backup proves that the original
-cluster is no longer running. A restore takes over by writing the next point, which begins a new generation and holds
-the plan. From then on, the original cluster cannot write to the backup. The other nodes of the restored cluster find
-the plan there.
+An idle cluster writes nothing to its backup, so a lack of new points does not prove that the original cluster has
+stopped. Only a clean stop that is recorded in the backup proves that. A restore takes over the backup by writing the
+next backup point. That point contains the plan, and begins a new *generation*: the points written by one cluster. From
+then on, the original cluster cannot write to the backup. The other nodes of the restored cluster read the plan from
+that point.
 
 Each node records the end of its restore in `restores/GENERATION/NODE`. So a plan is used once per node, and a second
 restore gets higher epochs and ids even if the first restored cluster has never written a point.
@@ -11,9 +13,9 @@ restore gets higher epochs and ids even if the first restored cluster has never 
 A restore that makes a copy of the cluster writes nothing to the backup. Its plan is derived from the point, so all its
 nodes compute the same plan.
 
-`--topics` adds `_schemas`, and for tiered topics `__remote_log_metadata`. Group offsets are left out unless it names
-`__consumer_offsets`. `--at` skips unreadable points, unless one of them might be the right point for the requested
-time.
+`--topics` also selects `_schemas`, and `__remote_log_metadata` if a selected topic is tiered. Group offsets are
+restored only if the option names `__consumer_offsets`. `--at` skips unreadable points, unless one of them might be the
+right point for the requested time.
 """
 
 from __future__ import annotations
@@ -55,7 +57,10 @@ class RestoreOptions(NamedTuple):
     mode: Mode = Mode.REPLACE
     at_ms: int | None = None
     at_text: str = ""
-    """The `--at` argument as it was typed. A relative time resolves to a later `at_ms` in each run."""
+    """The `--at` argument as it was typed.
+
+    It is kept because a relative time, such as an hour ago, gives a different `at_ms` in each run.
+    """
     point: int | None = None
     """The number of the backup point to restore. An incomplete point can only be selected this way."""
     brokers: Sequence[int] | None = None
@@ -66,7 +71,7 @@ class RestoreOptions(NamedTuple):
     schemas_topics: Sequence[str] = ()
     """The topics of schema registries, besides `_schemas`."""
     topics: Sequence[str] = ()
-    """Names and patterns of the topics of a read-only copy; all topics if it is empty."""
+    """The names and patterns of the topics to restore into a read-only copy. If empty, all topics are restored."""
     skips_damage: bool = False
     """Whether to skip damaged records instead of failing.
 
@@ -118,7 +123,7 @@ class Planner:
     def check_not_expired(self) -> None:
         """Raises PointExpiredError if a backup point has expired since this planner opened it.
 
-        Call this before reporting damage, because the objects of such a point are missing too.
+        Call this before reporting missing objects as damage, because expiry deletes objects too.
         """
         number = min(self._opened_numbers, default=None)
         with suppress(StoreError, BackupFormatError):  # The caller's own error then stands.
@@ -141,12 +146,13 @@ class Planner:
         return *self._new_plan(random.uuid(), now_ms), True
 
     def _source_of(self, plan: RestorePlan) -> int | None:
-        """Returns the number of a backup point that still has the records which the plan restores; None if all such
-        points have expired.
+        """Returns the number of the backup point from which to read the plan's records, or None if no such point is
+        left.
 
-        Nodes that were restored first may already run, and expire the original point before the last node is restored.
-        The copy of that point which the restore appended to the backup is then used. It does not expire, because it is
-        the last complete point for as long as a partition waits for an unrestored node.
+        Normally this is `plan.point`. But the nodes that were restored first may already be running, and may expire
+        that point before the last node is restored. In that case, the result is the copy of the point that the restore
+        appended to the backup. The copy does not expire, because it remains the last complete point as long as any
+        partition waits for a node that is not restored yet.
         """
         latest = self._latest
         if plan.point >= latest.oldest:
@@ -337,8 +343,8 @@ class Planner:
     def request_upload(self, plan: RestorePlan, changed: Collection[PartitionKey]) -> None:
         """Appends a backup point that makes the restored cluster upload the `changed` partitions again.
 
-        Otherwise the backup would still have their damaged ranges, and the commit markers that the restore has turned
-        into abort markers.
+        Otherwise the backup would keep the old data of these partitions, including damaged ranges, and commit markers
+        that the restore has turned into abort markers.
         """
         for _ in range(_APPEND_ATTEMPTS if changed else 0):
             latest = self._latest_of(plan)
@@ -363,7 +369,8 @@ class Planner:
     def record_completion(self, plan: RestorePlan, node_id: int, attempt: str) -> None:
         """Records in the backup that a node's restore is complete.
 
-        `attempt` identifies the directories that it was restored into.
+        `attempt` is the random id of the restore attempt, which identifies the directories into which the node was
+        restored.
         """
         self._latest_of(plan)
         try:
@@ -382,7 +389,10 @@ class Planner:
 
 
 def current_plan(chain: Chain, latest: PointHeader) -> RestorePlan | None:
-    """Returns the plan of the restore that began the latest generation. Raises BackupFormatError."""
+    """Returns the plan of the restore that created the cluster which now writes this backup.
+
+    Returns None if no restore created that cluster. Raises BackupFormatError.
+    """
     if latest.generation_start == FIRST_NUMBER:
         return None  # No restore writes the first point, which may have expired and need not be readable.
     first = chain.point(latest.generation_start).header

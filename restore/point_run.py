@@ -1,7 +1,7 @@
 """Reads a full backup point and the incremental points that follow it, using little memory.
 
-A full point of a large cluster has a million ranges. They stay encoded here, and are decoded for a few partitions at a
-time.
+A full point of a large cluster lists a million ranges of batches. To save memory, these lists stay encoded, and are
+decoded for only a few partitions at a time.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from storage.backup.state import BackupState, replay
 T = TypeVar("T")
 
 DECODED_BYTES_MAX: Final = 1 << 20
-"""How many encoded bytes are decoded at a time, unless one partition has more."""
+"""The most encoded bytes to decode at a time. A single partition is always decoded whole, even if it is larger."""
 
 
 class MapFunction(Protocol):
@@ -85,7 +85,7 @@ class PointRun:
         return cls([*map_function(partial(EncodedPoint, chain), range(last.header.base, number)), last])
 
     def keys(self) -> list[PartitionKey]:
-        """Returns the partitions that any of the points has."""
+        """Returns the partitions that occur in at least one of the backup points."""
         return list({key: None for point in self.points for key in point.encoded})
 
     def state(self) -> BackupState:

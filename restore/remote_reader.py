@@ -61,7 +61,7 @@ class RemoteSegmentReader:
 
 
 class _BlockBuffer:
-    """Stands in for the file of a download job, which only appends to it."""
+    """An in-memory substitute for the file into which a download job writes. It supports only appending."""
 
     def __init__(self) -> None:
         self.parts: list[Buffer] = []

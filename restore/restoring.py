@@ -79,8 +79,9 @@ def restore(
     """Restores the nodes from the backup in `store`. Raises RestoreError. After an error or a crash, the same call
     continues the restore.
 
-    `fork_store` is the store to which a forked cluster will write its own backup. With `is_encrypted`, an encrypted id
-    is written to that store, so that a fork which starts without the secret cannot upload its records unencrypted.
+    `fork_store` is given for a fork, which is an independent copy of the cluster. It is the store to which the fork
+    will write its own backup. If `is_encrypted` is set, an encrypted id is written to that store. This keeps a fork
+    that starts without the secret from uploading its records unencrypted.
     """
     directories = [NodeDirectories(config, files) for config, files in nodes]
     planner = None
@@ -128,8 +129,9 @@ def restore(
 
 
 def _check_unused(fork_store: ObjectStore, plan: RestorePlan, nodes_count: int) -> None:
-    """Raises RestoreError if a fork's backup location is already in use, except by nodes of this fork that have
-    started earlier.
+    """Raises RestoreError if the location for a forked cluster's new backup is already in use.
+
+    Nodes of the same fork that were restored and started earlier may have written there, which is allowed.
     """
     latest = Chain(fork_store).latest()
     if latest is not None and (latest.generation != plan.generation or len(plan.brokers) <= nodes_count):
@@ -157,7 +159,10 @@ def _write(restores: Sequence[NodeRestore], planner: Planner, show_progress: Sho
 
 
 def _voters(config: NodeConfig, plan: RestorePlan, options: RestoreOptions, random: Random) -> VoterSet | None:
-    """Returns the first voters of a dynamic quorum."""
+    """Returns the initial voters for a controller with a dynamic quorum.
+
+    Returns None for a static quorum, or if the node is not a controller.
+    """
     if not config.is_controller:
         return None
     is_dynamic = not config.controller_quorum_voters

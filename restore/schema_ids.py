@@ -16,10 +16,10 @@ from restore.plan import SCHEMA_ID_GAP
 
 
 def raised_ids(records: Iterable[Record], earlier: Mapping[str, int]) -> dict[str, int]:
-    """Returns, for each schema context, the id above which the restored registry continues.
+    """Returns, for each schema context, the highest schema id that the restored registry must treat as used.
 
-    `records` are those of the registry's topic, in any order. `earlier` is this function's result in the previous
-    restore, which may not have reached the backup yet.
+    `records` are those of the registry's topic, in any order. `earlier` is this function's result from the previous
+    restore. It is needed because the records that the previous restore wrote may not have been backed up yet.
     """
     state = State(Config())
     for record in records:

@@ -1,8 +1,8 @@
 """Turns the downloaded files of a partition into segments. Every step can be repeated after a crash.
 
-The download divides a log by size alone. Retention deletes whole segments, so a file that spans more than `segment.ms`
-is divided again here, as the broker would have rolled it. Lost offsets become a segment with one empty batch, which
-moves consumers and followers past them.
+The download divides a log into files by size alone. Retention deletes only whole segments, so a file that spans more
+than `segment.ms` is split again here, at the points where a broker would have rolled it. Each range of lost offsets
+becomes a segment with one empty batch, so that consumers and followers can move past the gap.
 """
 
 from __future__ import annotations
@@ -21,10 +21,10 @@ from storage.segment import LOG, file_name
 _DOWNLOAD: Final = ".download"
 _COPY_BYTES: Final = 1 << 20
 _SEGMENTS_PER_RETENTION_MAX: Final = 1000
-"""The most segments into which one retention period is divided.
+"""The most segments to create for the records of one retention period.
 
-Without this limit, a tiny `segment.ms` could give far more segments than the original log had, since compaction merges
-segments.
+Without this limit, a tiny `segment.ms` could produce far more segments than the original log had, because compaction
+had merged the original's segments.
 """
 
 
@@ -147,7 +147,7 @@ def _copy(files: Files, source: File, piece: _Piece, path: str) -> None:
 def fill_missing_offsets(files: Files, directory: str, missing: Sequence[range], point_time_ms: int) -> int:
     """Writes a segment with one empty batch for each range of lost offsets, and returns the bytes added.
 
-    The batch has the timestamp of the next one, so that both expire together.
+    The empty batch gets the timestamp of the batch that follows it, so that retention deletes both together.
     """
     size = 0
     paths = segment_paths(files, directory) if missing else {}

@@ -1,16 +1,17 @@
 """Restores the part of a log that is in tiered storage.
 
-The backup has only the records after that part. The restored cluster reads the rest from the original's remote
-segments, and only takes the leader epochs and the producer state from the last remote segment. A fork must not depend
-on objects that the original deletes, so it downloads those segments, and its topics are no longer tiered.
+The backup contains only the records that follow the tiered part. The restored cluster keeps reading the earlier records
+from the original cluster's remote segments. The restore takes only the leader epochs and the producer state from the
+last remote segment. A fork (an independent copy of the cluster) is different, because it must not depend on objects
+that the original will delete. It downloads the remote segments, and its topics are no longer tiered.
 
-Remote segments are deleted only after the last point that needs them has expired. Three events suspend all deletion
-until every point from before the event has expired: the restore of an earlier point, an undone restore, and the clock
-going back by over a minute.
+A cluster deletes a remote segment only after the last backup point that needs the segment has expired. Three events
+suspend all such deletion: restoring an earlier point, undoing a restore, and the clock going back by over a minute.
+Deletion resumes once every point from before the event has expired.
 
 Segments that the original cluster uploaded after the restored point stay in the bucket unused. An incomplete point may
-have an outdated copy of `__remote_log_metadata`. Records that were tiered and deleted locally between two points are
-then reported as damage.
+have an outdated copy of `__remote_log_metadata`. In that case, records that were tiered and deleted locally between two
+points are reported as damage.
 """
 
 from __future__ import annotations
@@ -52,9 +53,9 @@ _WRITE_BYTES: Final = 1 << 20
 
 
 class TieredAccess(NamedTuple):
-    """The configuration and means to open the original cluster's tiered storage.
+    """The configuration, file system and function with which to open the original cluster's tiered storage.
 
-    They are needed only if it has remote segments.
+    They are used only if the backup point refers to remote segments.
     """
 
     config: NodeConfig
@@ -131,7 +132,10 @@ class TieredSource:
         return access.open_store(settings.location, access.files), settings.key_pairs
 
     def log_sources(self, names: Iterable[TopicIdPartition], losses: Losses) -> Iterator[LogSource]:
-        """Finds where the records of each log come from, and reports the damage that shows before the download."""
+        """Yields, for each partition, which of its records come from the backup and which from tiered storage.
+
+        Offsets that are missing from both are reported to `losses`.
+        """
         for name, backup in self._point.partitions(names):
             report_gaps(name, backup, losses)
             yield LogSource(name, backup, self.part_of(name, backup, losses))

@@ -1,4 +1,4 @@
-"""Warns before a restored node applies a retention that the original cluster may not have had. Pure."""
+"""Warns if a restored node's retention might delete records that the original cluster would have kept. Pure."""
 
 from __future__ import annotations
 

@@ -81,7 +81,10 @@ class _Verifier:
         self._objects: dict[str, bool] = {}
         """For each object that a point has named so far, whether it exists with the expected size."""
         self._read_ranges: dict[str, bytearray] = {}
-        """The positions and checksums of the ranges that were read, and that a later point may name again."""
+        """The positions and checksums of the byte ranges that have been verified, by object name.
+
+        A later backup point that refers to the same range need not read it again.
+        """
         self._read_segments: set[tuple[Uuid, int]] = set()
         self._bytes_read = 0
 
@@ -190,8 +193,8 @@ class _Verifier:
     # Records.
 
     def _check_as_restore(self, run: PointRun, *, with_plan: bool) -> None:
-        """Reads the other data that a restore needs besides the ranges: the inputs of its plan, and the remote
-        segments.
+        """Reads what a restore would need in addition to the backed-up batches: the records from which it makes its
+        plan, and the segments in tiered storage.
         """
         point, losses = BackupPoint(self._store, run.header.number, self._map, run), Losses(skips_damage=True)
         try:

@@ -50,7 +50,10 @@ class MetadataReport(NamedTuple):
     size: int
     topics: Mapping[str, Uuid]
     voters: Mapping[int, Uuid]
-    """The directory id of each controller by node id, where the quorum knows it."""
+    """The directory id of each voter, by node id.
+
+    Voters whose directory id the metadata log does not record are absent.
+    """
     sole_replicas: Mapping[TopicPartition, tuple[int, Uuid | None]] = {}
     """For each partition with a single replica: the broker's id, and the directory's id if known."""
     broker_epochs: Collection[int] = ()
@@ -69,10 +72,10 @@ class DirectoryReport(NamedTuple):
     """The report of each log, except for the metadata log and future replicas."""
     size: int
     missing: Mapping[TopicPartition, int]
-    """The logs whose folder is missing, each with its recovery point from the checkpoint.
+    """The partitions whose log folder is missing, each with its recovery point from the checkpoint file.
 
-    After an unclean shutdown, the checkpoint may list a log that was deleted or moved on purpose. `check_directories`
-    then decides whether the log belongs in this directory.
+    A missing folder is not always a loss: after an unclean shutdown, the checkpoint may still list a log that was
+    deleted or moved on purpose. `check_directories` decides whether the log belongs in this directory.
     """
 
 
@@ -101,7 +104,7 @@ class DirectoryCheck:
         self._copies: set[TopicPartition] = set()
         """Future replicas, which are being copied from another directory that still has the log."""
         self._ends_reported: set[TopicPartition] = set()
-        """The logs whose missing end has already been reported."""
+        """The partitions for which a finding has already reported that the end of the log is missing."""
         self.broker_epochs: Collection[int] = ()
         self.topics: Mapping[str, Uuid] | None = None
         self.voters: Mapping[int, Uuid] = {}
@@ -180,7 +183,7 @@ class DirectoryCheck:
         self._size += report.size
 
     def _is_foreign(self, folder: str, name: DirectoryName, *, is_listed: bool) -> bool:
-        """Whether a folder with a partition's name is not a log, so that a node would leave it alone."""
+        """Whether a folder is named like a partition, but does not hold a log. A node ignores such a folder."""
         if name.topic_partition.topic == METADATA_TOPIC_NAME:
             return False
         try:
@@ -191,7 +194,10 @@ class DirectoryCheck:
         return not has_log_files(names) and (bool(foreign_names(names)) or not is_ours_if_empty)
 
     def _report_nameless(self, folder: str) -> bool:
-        """Reports a folder that looks like a log but is not named like one. Returns whether it is a log."""
+        """Adds a note if a folder has segment files, but is not named like a partition.
+
+        Returns whether the folder has segment files.
+        """
         try:
             has_segments = bool(base_offsets_of(self._files.list_dir(folder)))
         except OSError:
@@ -217,7 +223,10 @@ class DirectoryCheck:
             return {}
 
     def _report_short(self, kind: FindingKind, name: TopicPartition, offset: int, told: str, remedy: str = "") -> None:
-        """Reports a log that ends before a checkpointed offset, unless that has been reported."""
+        """Reports that a log ends before an offset from a checkpoint file.
+
+        Does nothing if the log's missing end has already been reported.
+        """
         log = self._logs.get(name)
         if log is None or offset <= log.end_offset or name in self._ends_reported:
             return
@@ -307,7 +316,11 @@ def check_directories(
 
 
 def _compare_topics(topics: Mapping[str, Uuid], reports: Mapping[str, DirectoryReport], findings: Findings) -> None:
-    """Reports stray logs, which the next start renames. They may have been copied from another cluster."""
+    """Reports each log whose topic id does not match the cluster's metadata, perhaps because it was copied from another
+    cluster.
+
+    The next start renames such a log to end in `-stray`.
+    """
     for path, report in reports.items():
         for name, log in report.logs.items():
             if log.topic_id not in (None, topics.get(name.topic)):

@@ -1,11 +1,12 @@
 """Compares the leader epochs in a log's batches with its leader-epoch-checkpoint.
 
-Followers truncate by that file, so a wrong entry loses records later. An epoch without batches is legal: its leader
-wrote none, or compaction removed them.
+Followers use that file to decide where to truncate, so a wrong entry can lose records later. An epoch without batches
+is valid: its leader wrote none, or compaction removed them.
 
-The CRC does not cover a batch's epoch. The scanner (storage/damage/batch_chain.py) has already left out the batches
-whose epochs are out of order within their segment. If a single remaining batch contradicts the checkpoint file, that
-batch counts as damaged. The file counts as wrong only if two consecutive batches contradict it.
+The CRC does not cover a batch's epoch, so either the batch or the file may be wrong when they disagree. If only one
+batch contradicts the file, the batch counts as damaged. If two consecutive batches do, the file counts as wrong.
+Batches whose epochs are out of order within their segment never get here, because storage/damage/batch_chain.py has
+already left them out.
 """
 
 from __future__ import annotations
@@ -43,8 +44,10 @@ class LeaderEpochCheck:
     def __init__(
         self, files: ReadableFiles, directory: str, findings: Findings, first_offset: int, end_offset: int | None
     ) -> None:
-        """Reads the checkpoint, which must be correct from `first_offset` up to `end_offset`, or to the log's end if
-        that is None.
+        """Reads the log's leader-epoch-checkpoint.
+
+        The checkpoint is checked for the offsets from `first_offset` up to `end_offset`. An `end_offset` of None stands
+        for the end of the log.
         """
         self._path = f"{directory}/{LEADER_EPOCH_CHECKPOINT}"
         self._findings = findings

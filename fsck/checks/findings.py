@@ -16,8 +16,10 @@ FINDINGS_OF_A_FILE_MAX: Final = 20
 
 class FindingKind(Enum):
     DAMAGE = "damage"
-    """Records or settings are lost, or will be at the next start; or the node will return wrong data or fail to
-    start."""
+    """Real damage.
+
+    Records or settings are lost, or the next start will lose them, or the node will return wrong data or fail to start.
+    """
     REPAIR = "repair"
     """A problem that the next start repairs by itself, without losing more than the crash already did."""
     NOTE = "note"
@@ -60,7 +62,7 @@ class Findings:
             self._report(Finding(kind, path, problem, remedy, position, offset))
 
     def end_of(self, path: str) -> None:
-        """Reports the number of suppressed findings of a completely checked file."""
+        """Finishes the check of one file, by reporting how many of its findings were suppressed."""
         for kind in FindingKind:
             count = self._of_file.pop((kind, path), 0) - FINDINGS_OF_A_FILE_MAX
             if count > 0:

@@ -48,7 +48,10 @@ class OffsetIndexCheck:
         self._index = index
         self._slot = 0
         self._awaited: int | None = None
-        """The offset of the latest index entry, until the scan reaches the batch that ends with it."""
+        """The offset in the index entry that is being verified.
+
+        It is reset to None once the scan reaches the batch that ends with this offset.
+        """
         self._next()
 
     def _next(self) -> None:
@@ -104,16 +107,20 @@ class OffsetIndexCheck:
 class TimeIndexCheck:
     """Checks a time index against its segment's batches, which are added in order.
 
-    Stop at the first damaged batch, which may have the largest timestamp.
+    The caller must stop adding batches at the first damaged one. That batch may have had the largest timestamp, so
+    later entries cannot be verified.
     """
 
     def __init__(self, index: TimeIndex) -> None:
         self.wrong = WrongEntries(time_index.ENTRY_BYTES)
         self._index = index
         self.is_old = False
-        """Whether the entries are correct but the largest timestamp is missing."""
+        """Whether the index is correct but out of date: it lacks an entry for the segment's largest timestamp."""
         self.is_torn = False
-        """Whether the first entry is older than the first batch, as it is if the file's first bytes are zeros."""
+        """Whether the first index entry has an older timestamp than the first batch.
+
+        This happens if the start of the file was never written, and reads as zeros.
+        """
         self._slot = 0
         self._newest = NO_TIMESTAMP
 

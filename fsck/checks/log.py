@@ -1,8 +1,9 @@
 """Checks one log: its segments and its auxiliary files.
 
-After a clean shutdown everything must be correct. After an unclean one, the next start scans from the segment that
-holds the recovery point, truncates where the valid batches end, and rebuilds the auxiliary files; so only the batches
-of those segments are checked. Everything below the recovery point was synced and must be present.
+After a clean shutdown, every file must be correct. After an unclean shutdown, the next start recovers the log from the
+segment that holds the recovery point: it truncates the log where the valid batches end, and rebuilds the auxiliary
+files. So in the segments that will be recovered, only the batches are checked. Everything below the recovery point was
+synced, and must be present.
 
     damaged range before valid batches     damage: readers stop there, or recovery truncates the rest
     damaged range at a segment's end       a torn write, if it is beyond the recovery point
@@ -42,7 +43,9 @@ _NEVER: Final = 2**63
 
 
 class ProducerFiles:
-    """Reads the producer snapshots and transaction indexes of one log, and compares them as the batches arrive."""
+    """Checks the producer snapshots and transaction indexes of one log against its batches, which are added in
+    order.
+    """
 
     def __init__(
         self,
@@ -52,7 +55,10 @@ class ProducerFiles:
         first_offset: int,
         snapshots: Sequence[int],
     ) -> None:
-        """`snapshots` are the sorted offsets of the snapshots that the next start may use."""
+        """Prepares the check.
+
+        `snapshots` holds the offsets, in ascending order, of the producer snapshots that the next start may use.
+        """
         self._files = files
         self._directory = directory
         self._findings = findings
@@ -91,7 +97,10 @@ class ProducerFiles:
         self._producers.skip()
 
     def compare_snapshots(self, next_offset: int) -> None:
-        """Compares all snapshots up to this offset. All earlier batches must have been added."""
+        """Checks each producer snapshot up to `next_offset` against the replayed producer state.
+
+        All batches before that offset must have been added.
+        """
         while self._due <= next_offset:
             path = self._path(self._snapshots.pop(0))
             try:
@@ -140,7 +149,9 @@ class LogState(NamedTuple):
     recovery_point: int = 0
     log_start_offset: int = 0
     completes_all_indexes: bool = False
-    """Whether the next start extends outdated indexes in every segment, as it does for the metadata log."""
+    """Whether the next start adds missing entries to the end of every segment's indexes, as it does for the metadata
+    log.
+    """
 
 
 class LogReport(NamedTuple):
@@ -172,8 +183,11 @@ class LogCheck:
         look_at: Callable[[str, RecordBatch], None] | None = None,
         on_progress: Callable[[int], None] = nothing,
     ) -> None:
-        """`look_at` receives the path and each valid batch. `on_progress` receives the number of newly checked
-        bytes."""
+        """Prepares the check of the log in `directory`.
+
+        `look_at` is called for each valid batch, with the path of its segment. `on_progress` is called with the number
+        of bytes checked since its last call.
+        """
         self._files = files
         self._directory = directory
         self._state = state
@@ -205,7 +219,7 @@ class LogCheck:
         self._start_offset = max(first_offset, state.log_start_offset)
         self._next_offset = first_offset
         self._is_cut = self._is_end_reported = False
-        """Whether the next start truncates the log at or before the current position."""
+        """Whether the next start will truncate the log at or before the position that the check has reached."""
         self._has_snapshots = bool(snapshot_offsets(names))
         self._producers = ProducerFiles(files, directory, findings, first_offset, self._usable_snapshots(names))
         self._epochs = LeaderEpochCheck(
@@ -291,7 +305,11 @@ class LogCheck:
         return self._state.is_clean or offset < self._state.recovery_point
 
     def _check_end(self) -> None:
-        """Detects a missing end by the producer snapshot that a clean shutdown writes at the log end offset."""
+        """Reports a log that has lost its last batches.
+
+        A clean shutdown writes a producer snapshot at the log end offset. So a snapshot beyond the last batch shows
+        that batches are missing.
+        """
         undecided = self._producers.first_undecided_offset
         if undecided is not None and self._state.is_clean and not self._has_snapshots:
             problem = "the snapshots of its producers are missing; without any, Apache Kafka forgets open transactions"
@@ -321,8 +339,11 @@ class LogCheck:
             self._findings.add(FindingKind.DAMAGE, path, problem, SCRUB_OR_REPAIR, offset=base_offset)
 
     def _is_marked_unsealed(self, segment: SegmentFiles) -> bool:
-        """Whether the segment is marked as closed but not yet synced, so that a power failure may have taken its end.
-        This is the test of `Segment.is_marked_unsealed`, for a log that is not open."""
+        """Whether the segment is marked as closed but not yet synced. A power failure may have cut off the end of such
+        a segment.
+
+        This is the same test as `Segment.is_marked_unsealed`, but works without opening the log.
+        """
         sizes = {suffix: self._files.file_size(f"{self._directory}/{name}") for suffix, name in segment.names.items()}
         return sizes.get(TRANSACTION_INDEX) == 0 and not sizes.get(TIME_INDEX)
 

@@ -1,6 +1,7 @@
-"""Finds lost segments whose only trace is the directory's manifest (storage/manifest.py).
+"""Finds lost segments by comparing each log with the directory's manifest (storage/manifest.py).
 
-A repair removes the log from the manifest, so the check has to find these losses first, or they would go unreported.
+Some losses leave no other trace. A repair removes the log from the manifest, so these losses must be found before the
+repair, or they would never be reported.
 """
 
 from __future__ import annotations
@@ -31,9 +32,10 @@ def compare_manifest(
     broker_epochs: Collection[int],
     findings: Findings,
 ) -> dict[TopicPartition, LogReport]:
-    """Reports the lost segments that only the manifest reveals, and returns the logs' reports updated with them.
+    """Reports the lost segments that only the manifest reveals. Returns `logs`, updated with these losses.
 
-    `broker_epochs` are the latest epochs of all brokers, if known.
+    `broker_epochs` holds the latest epochs of all brokers, or nothing if they are unknown. It serves to recognize an
+    outdated manifest, which is ignored.
     """
     found = dict(logs)
     with suppress(OSError):  # The other checks report files that cannot be read.
@@ -48,7 +50,10 @@ def compare_manifest(
 
 
 def read_proven_epochs(files: ReadableFiles, path: str, name: TopicPartition) -> LeaderEpochs | None:
-    """Returns a log's leader epochs, if they match the checksum that the last clean shutdown has stored."""
+    """Returns a log's leader epochs if they are known to be correct, and otherwise None.
+
+    They are known to be correct if they match the checksum that the last clean shutdown stored in the manifest.
+    """
     with suppress(OSError, DecodeError):
         broker_epoch, manifests = read_manifest(files, path)
         if name in manifests and broker_epoch == decode_clean_shutdown(files.read_bytes(f"{path}/{CLEAN_SHUTDOWN}")):

@@ -1,7 +1,8 @@
 """Verifies a log's producer snapshots and aborted transactions against its batches.
 
-The batches are replayed as in recovery. At each snapshot the state must equal the snapshot, and the replay then
-continues from the snapshot. So one wrong file gives one finding, and no more producers are in memory than the node had.
+The batches are replayed as in log recovery. At each snapshot, the replayed state must equal the snapshot. The replay
+then continues from the snapshot. This way, one wrong file causes only one finding, and the check holds no more
+producers in memory than the node did.
 
 Compaction removes batches, and retention removes the start of the log. So where offsets are missing, a difference is
 reported only if removed batches cannot explain it.
@@ -36,7 +37,7 @@ class ProducerCheck:
         """The offset at which the current replay began."""
         self._is_start_known = first_offset == 0
         self._is_whole = True
-        """Whether no offset has been missing since the current replay began."""
+        """Whether the offsets have been contiguous since the current replay began."""
         self._has_gaps = False
         """Whether any offset has been missing in the log so far."""
         self._next_offset = first_offset
@@ -132,8 +133,11 @@ class ProducerCheck:
         return None
 
     def _problem_with_missing(self, producer_ids: set[int]) -> str | None:
-        """Returns a problem if a snapshot with these producers omits one that has an open transaction. Other producers
-        may be missing because they have expired."""
+        """Checks that a snapshot with `producer_ids` includes every producer that has an open transaction. Returns a
+        description of the problem, or None.
+
+        Producers without an open transaction may be missing from the snapshot, because they can expire.
+        """
         for producer_id, known in self._state.producers.items():
             if known.current_txn_first_offset is not None and producer_id not in producer_ids:
                 return f"producer {producer_id} is missing, whose transaction is open"

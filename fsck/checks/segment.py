@@ -39,7 +39,10 @@ class BatchVisitor(Protocol):
 
 
 def has_entries(files: ReadableFiles, directory: str, segment: SegmentFiles) -> bool:
-    """Whether an index shows that the segment once had batches. Apache Kafka pads indexes with zeros."""
+    """Whether the segment's offset index or time index has any entry, which shows that the segment once had batches.
+
+    An index of only zeros is empty, because Apache Kafka pads indexes with zeros.
+    """
     paths = [f"{directory}/{segment.names[suffix]}" for suffix in (INDEX, TIME_INDEX) if suffix in segment.names]
     return any(read_whole_file(files, path).strip(b"\0") for path in paths)
 
@@ -56,8 +59,12 @@ class SegmentCheck:
         is_scanned: bool,
         is_completed: bool,
     ) -> None:
-        """`end_offset` is the next segment's base offset or the log end offset, if known. `is_scanned` means that the
-        next start rebuilds this segment's indexes, and `is_completed` that it extends them if they end early."""
+        """Prepares the check of one segment.
+
+        `end_offset` is the next segment's base offset or the log end offset, if known. `is_scanned` means that the next
+        start will rebuild this segment's indexes. `is_completed` means that the next start will add any entries that
+        are missing at their end.
+        """
         self._files = files
         self._directory = directory
         self._segment = segment
@@ -179,7 +186,8 @@ class SegmentCheck:
 
 
 def problem_with_records(batch: RecordBatch) -> tuple[FindingKind, str] | None:
-    """Returns the problem with the records of a batch whose CRC matches; None if they decode and fit the header.
+    """Checks that the records in a batch with a valid CRC can be decoded, and agree with the batch header. Returns the
+    kind and description of the problem, or None.
 
     Compaction removes records and keeps the others' offsets, so there may be fewer records than offsets. For a batch
     that is unchanged since it was produced, the C extension checks them without creating objects.

@@ -1,6 +1,7 @@
-"""The file that carries the kept metadata from a node outside the controller quorum to a voter.
+"""The file in which `barnabas keep-history` transfers the chosen metadata to a voter, if the node that has this
+metadata is not a voter itself.
 
-It has a checksum, followed by MessagePack.
+The file consists of a checksum, followed by MessagePack.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
 """Builds the metadata with which a cluster continues after `keep-history` has chosen one of its diverged histories.
 
-The metadata looks like that of a cluster after a power failure: each partition has no leader, and waits for one
-replica, its *source*. The election of that replica is therefore recorded as a possible loss of records, which makes the
-coordinators adjust committed offsets and transactions to the logs that really exist.
+The metadata looks like that of a cluster after a power failure. Each partition has no leader, and waits for the one
+replica whose log is kept, called its *source*. The controller therefore records the election of that replica as a
+possible loss of records. That in turn makes the coordinators adjust committed offsets and transactions to the logs that
+really exist.
 """
 
 from __future__ import annotations
@@ -20,8 +21,10 @@ from protocol.extensions.log_recovery import UNKNOWN, Candidate, PendingElection
 from protocol.ids import TopicPartition
 
 PRODUCER_ID_GAP: Final = 1_000_000_000
-"""How many producer ids `keep-history` skips, so that no id that a running producer got from the discarded history is
-assigned again."""
+"""How many producer ids `keep-history` skips.
+
+Running producers may have ids from the discarded metadata, and these ids must not be assigned again.
+"""
 
 
 def list_complete_replicas(partition: PartitionRegistration) -> list[int]:

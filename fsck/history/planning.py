@@ -45,7 +45,10 @@ class NodeFacts(NamedTuple):
     cluster_id: str | None
     metadata_dir: str
     metadata_folder: str
-    """The folder name of the node's own metadata log, which an interrupted `keep-history` may have renamed."""
+    """The name of the folder that holds this node's metadata log.
+
+    It differs from the usual name if an interrupted `keep-history` has renamed the folder.
+    """
     earlier_choice: HistoryChoice | None
     image: MetadataImage
     end: OffsetAndEpoch
@@ -64,23 +67,29 @@ class KeepPlan(NamedTuple):
     image: MetadataImage
     snapshot_id: OffsetAndEpoch
     lagging: list[TopicPartition]
-    """The partitions that continue from a replica that was not in sync."""
+    """The partitions whose kept replica was out of sync, and so may lack records."""
     elsewhere: list[TopicPartition]
     """The partitions that have no replica on the nodes whose history is kept."""
     side: Sequence[int]
     needs_voter: bool
-    """Whether this node has no vote, so that a voter must continue its metadata."""
+    """Whether this node is not a voter.
+
+    If so, its metadata must be exported to a voter, because only a voter can lead the quorum.
+    """
 
 
 class DiscardPlan(NamedTuple):
     choice: HistoryChoice
     logs: list[LogFolder]
-    """The logs that are expected to be set aside, judging by the node's own metadata.
+    """The logs that the next start will probably move aside.
 
-    The kept metadata decides in the end.
+    This is an estimate from the node's own metadata; the actual choice depends on the metadata that the cluster keeps.
     """
     imported: HistoryExport | None = None
-    """The metadata that was exported by the chosen node, if this voter is to continue with it."""
+    """The metadata that this voter will adopt, exported by the node whose history is kept.
+
+    None if this node adopts no metadata.
+    """
 
 
 def read_facts(files: Files, log_dirs: Sequence[str]) -> NodeFacts:
@@ -136,7 +145,10 @@ def _read_election_epoch(files: Files, folder: str) -> int:
 
 
 def is_complete(metadata: SalvagedMetadata, lost_end: OffsetAndEpoch | None) -> bool:
-    """Whether the metadata lacks nothing but a torn last write, which any snapshot of a disk may have."""
+    """Whether the metadata log is complete.
+
+    A torn last write does not count as a loss, because any disk snapshot may have one.
+    """
     if metadata.is_beginning_lost or metadata.left_out or metadata.lacks_committed_end:
         return False
     if lost_end is not None and not is_up_to_date(OffsetAndEpoch(metadata.end_offset, metadata.epoch), lost_end):
@@ -185,8 +197,10 @@ def _check_can_import(facts: NodeFacts, side: Sequence[int], imported: HistoryEx
 
 
 def _rank_node(facts: NodeFacts) -> int:
-    """Returns this node's position in the list of all voters and brokers in its metadata. Nodes with the same metadata
-    all get different positions."""
+    """Returns a small number that identifies this node: its position in the list of all voters and brokers.
+
+    The number is unique among the nodes that have the same metadata.
+    """
     others = {facts.node_id, *facts.image.cluster.brokers} - set(facts.voter_ids)
     return [*sorted(facts.voter_ids), *sorted(others)].index(facts.node_id)
 

@@ -63,9 +63,11 @@ def _keep(files: Files, facts: NodeFacts, plan: KeepPlan, stray_name: str, now_m
 
 
 def _export(files: Files, facts: NodeFacts, plan: KeepPlan, stray_name: str, now_ms: int) -> None:
-    """Writes the kept metadata to a file for a voter, and sets this node's own metadata log aside.
+    """Writes this node's metadata to a file that the operator takes to a voter, and moves this node's metadata log
+    aside.
 
-    The node then fetches the metadata like all others, so it cannot start before a voter has the file.
+    The node will later fetch the metadata from the quorum, like any other node. So it cannot finish starting until a
+    voter has imported the file.
     """
     voters = facts.membership.voters
     export = HistoryExport(

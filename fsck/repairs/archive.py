@@ -61,8 +61,9 @@ class Archive:
         self._kept.update(added)
 
     def _free_path(self) -> str:
-        """Returns an unused path for the archive, numbered if an earlier repair in the same second has taken the
-        name.
+        """Returns an unused path for the archive.
+
+        If another repair in the same second has used the name, a number is added.
         """
         stem = self.path.removesuffix(SUFFIX)
         others = (f"{stem}-{number}{SUFFIX}" for number in count(2))

@@ -91,7 +91,10 @@ class Rename:
 
 
 class CheckpointStep:
-    """Updates a directory's checkpoints from its logs. `repaired` is read only when the step runs."""
+    """The repair step that updates a log directory's offset checkpoints to match its logs.
+
+    It runs after the steps in `repaired`, and uses the offsets that result from them.
+    """
 
     notes: Sequence[str] = ()
 
@@ -106,8 +109,11 @@ class CheckpointStep:
         *,
         is_clean: bool,
     ) -> None:
-        """`ends` has the log end offsets. `lost` lists the logs that are missing, and `aside` the logs that the repair
-        renames out of the way."""
+        """Creates the step.
+
+        `ends` has the log end offsets. `lost` lists the logs that are missing, and `aside` lists the logs whose folders
+        the repair renames.
+        """
         self.directory = directory
         self.path = directory
         self.lost = lost
@@ -165,8 +171,10 @@ def plan_repair(
 
 
 def foreign_folders(files: ReadableFiles, paths: Iterable[str]) -> list[tuple[str, str]]:
-    """Returns the log folders that contain foreign files which would prevent Apache Kafka from starting, as (log
-    directory, folder name) pairs."""
+    """Finds the partition folders that contain unrelated files which would keep Apache Kafka from starting.
+
+    Returns (log directory, folder name) pairs.
+    """
     return [
         (path, folder)
         for path in paths
@@ -345,9 +353,11 @@ class _Planner:
         )
 
     def _plan_missing(self, directory: str) -> None:
-        """Plans to recreate the missing folders of partitions that have no other replica, so that no offset is assigned
-        twice. A partition with other replicas needs no repair: the next start recreates its folder and fetches the
-        records."""
+        """Plans to recreate the missing folder of each partition that has no other replica.
+
+        The new log continues at the old end offset, so that no offset is assigned twice. A partition with other
+        replicas needs no repair, because the next start recreates its folder and fetches the records.
+        """
         for lost in self._lost_logs(directory, self._reports[directory]):
             name = lost.topic_partition
             if name.topic in self._cluster.topics and self._is_sole(name) and self._known_end(directory, name):
@@ -430,7 +440,10 @@ def _describe_failure(path: str, error: Exception) -> UnrepairedDamage:
 
 
 def _remove_clean_shutdown_file(files: Files, directory: str, archive: Archive) -> bytes:
-    """Removes the clean shutdown file, so that a start during the repair recovers any half-done work."""
+    """Removes the clean shutdown file, so that a start during the repair recovers any half-done work.
+
+    Returns the file's content, so that it can be restored afterwards, or empty bytes if there was no such file.
+    """
     path = f"{directory}/{CLEAN_SHUTDOWN}"
     if not files.exists(path):
         return b""

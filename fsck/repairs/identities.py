@@ -82,7 +82,10 @@ class _Planner:
         named = {each.directory_id for each in self._whole.values()}
         named |= {each.directory_id for each in self._partial.values()}
         self._free = [each for each in self._ours if each not in named and each != owner.main_id]
-        """Registered directory ids of this node that no directory has."""
+        """The directory ids that this node has registered, but that no meta.properties contains.
+
+        They are given to directories that have lost their id.
+        """
         self._used: set[Uuid] = set()
 
     def _find_node(self) -> tuple[str | None, int | None]:

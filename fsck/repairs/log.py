@@ -68,7 +68,7 @@ class LogStep:
         topic_id: Uuid | None,
         now_ms: int,
     ) -> None:
-        """`topic_id` is written to the log if its own topic id is lost."""
+        """Creates the step. If the log has lost its topic id, `topic_id` is written to it."""
         self.directory = location.directory
         self.path = location.path
         self.topic_partition = location.topic_partition
@@ -169,9 +169,10 @@ class LogStep:
             self._remove([PARTITION_METADATA])
 
     def _rebuilt_files(self, names: Sequence[str]) -> list[tuple[int, str]]:
-        """Returns the base offset and suffix of each file that recovery writes again.
+        """Returns the base offset and suffix of each auxiliary file that log recovery will rebuild.
 
-        This excludes a tiered log's first producer snapshot, which has the state of the remote part.
+        The first producer snapshot of a tiered log is left out. It cannot be rebuilt, because it holds the state from
+        the segments in tiered storage.
         """
         first = remote_end_offset(self._files, self.path)
         return [each for each in _beside(names) if each != (first, SNAPSHOT)]
@@ -229,11 +230,11 @@ class LogStep:
 
 
 def _out_of_the_way(files: Files, path: str, segments: Sequence[SegmentPlan]) -> list[SegmentPlan]:
-    """Temporarily renames each misnamed segment whose current name is the correct name of another segment. Returns the
-    updated plans.
+    """Gives a misnamed segment a temporary name, if its current name is needed for another segment. Returns the updated
+    plans.
 
-    The temporary name is the base offset without leading zeros, so a repair that is run again still recognizes the
-    file.
+    The temporary name is the base offset without leading zeros. So if the repair is interrupted, the next run still
+    recognizes the file as a segment.
     """
     wanted = {segment.new_name for segment in segments}
     found = []

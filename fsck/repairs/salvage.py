@@ -1,8 +1,8 @@
 """Decides which batches of a damaged log can be kept. Read-only.
 
-The CRC covers neither a batch's offset, length, magic nor leader epoch. The neighbouring batches determine all four, so
-a batch that is damaged only there is kept. Any other damaged batch is discarded, and its offsets are reported as lost.
-Later batches keep their offsets, since any log may have gaps.
+A batch's CRC does not cover its offset, length, magic and leader epoch. But these four fields can be derived from the
+neighbouring batches, so a batch that is damaged only in them is corrected and kept. Any other damaged batch is
+discarded, and its offsets are reported as lost. Later batches keep their offsets, since any log may have gaps.
 """
 
 from __future__ import annotations
@@ -82,11 +82,10 @@ class LogPlan(NamedTuple):
     end_offset: int
     """The former log end offset. It must be restored, so that no offset is assigned twice."""
     overlapped: Sequence[LostRange]
-    """The offsets of intact batches that are dropped because their segment overlaps another, and that no kept segment
-    contains.
+    """The offsets that are lost because two segments overlap: only the dropped segment has intact batches for them.
 
-    They are not merged into the log, because compaction may have removed them on purpose, and deleted keys would come
-    back.
+    These batches are not merged into the log. Compaction may have removed them from the kept segment on purpose, and
+    restoring them would bring back deleted keys.
     """
 
     @property
@@ -130,9 +129,10 @@ def plan_salvage(
 ) -> LogPlan:
     """Plans which batches of a damaged log to keep.
 
-    `end_offset` is a lower bound of the log's end, if known, and exact with `is_end_exact`. `start_offset` is the start
-    of a log that has no files left. `incomplete` are the base offsets of the segments that are lost or have lost their
-    end. Pass `epochs` only if they are known to be right: batches that contradict them are corrected.
+    `end_offset` is a lower bound for the log end offset, if one is known. `is_end_exact` says that it is the exact log
+    end offset. `start_offset` is used only if the log has no files left. `incomplete` holds the base offsets of the
+    segments that are lost or have lost their end. Pass `epochs` only if they are known to be right, because batches
+    that contradict them are corrected.
     """
     return _Salvage(
         files, directory, end_offset, incomplete, epochs, is_end_exact=is_end_exact, start_offset=start_offset
@@ -237,9 +237,11 @@ class _Salvage:
         return SegmentPlan(source.name, base_offset, size, self._pieces, self._edits[number])
 
     def _known_end(self, following: int | None) -> int | None:
-        """Returns the offset at which a segment file is known to end, or None. This is `following`, the start of the
-        next file. For the last file, it is the known lower bound of the log end offset, if the batches have not reached
-        that."""
+        """Returns the offset at which the current segment file should end, or None if that is unknown.
+
+        Normally this is `following`, the first offset of the next file. The last file should end at the log end offset
+        that the caller of `plan_salvage` gave, unless its batches have already reached that offset.
+        """
         if following is None and self._end_offset is not None and self._end_offset > self._next_offset:
             return self._end_offset
         return following
@@ -271,8 +273,10 @@ class _Salvage:
     # damaged parts
 
     def _settle(self, number: int, file: File, following: int | None) -> None:
-        """Restores the batch in the pending damaged ranges if only its header is wrong, and otherwise records their
-        offsets as lost.
+        """Decides what happens to the damaged byte ranges that were found since the last valid batch.
+
+        If they are a single batch with a damaged header, the batch is corrected and kept. Otherwise their offsets are
+        recorded as lost.
         """
         broken, self._broken = self._broken, []
         if not broken:
@@ -294,7 +298,10 @@ class _Salvage:
             self._lose(self._next_offset, following)
 
     def _is_in_other_file(self, number: int, batch: RecordBatch) -> bool:
-        """Whether another file has the same batch at the same offset. Then the offset is right, and the two overlap."""
+        """Whether another segment file contains the same batch at the same offset.
+
+        If so, the batch's offset is not damaged; the two files overlap.
+        """
         for source in reversed(self._sources):
             if source.name and source is not self._sources[number] and source.first_offset <= batch.base_offset:
                 path = f"{self._directory}/{source.name}"
@@ -314,8 +321,11 @@ class _Salvage:
     # leader epochs
 
     def _repair_epochs(self) -> None:
-        """Plans to correct each single batch whose leader epoch does not fit between those of its neighbours. Epochs
-        never decrease in a log, so such an epoch is damaged."""
+        """Plans to correct the leader epoch of each single batch whose epoch does not lie between those of its two
+        neighbours.
+
+        Epochs never decrease in a log, so such an epoch must be damaged.
+        """
         before = _NO_EPOCH
         for run, following in zip_longest(self._runs, self._runs[1:]):
             after = None if following is None else following.epoch
@@ -328,7 +338,10 @@ class _Salvage:
 
 
 def _read_intact_batch(file: File, broken: DamagedRange) -> RecordBatch | None:
-    """Returns the range as a batch, with its length and magic corrected, if it matches its CRC."""
+    """Reads a damaged byte range as one batch, with its length and magic fields corrected.
+
+    Returns the batch if its CRC matches, and otherwise None.
+    """
     size = broken.end - broken.position
     if not HEADER_BYTES <= size <= WHOLE_BATCH_BYTES_MAX:
         return None
@@ -404,8 +417,10 @@ def _find_sources(files: ReadableFiles, directory: str) -> list[_Source]:
 
 
 def damaged_swaps(files: ReadableFiles, directory: str, names: Sequence[str]) -> list[str]:
-    """Returns all `.swap` segment files of a finished compaction if any of them is damaged, and otherwise an empty
-    list."""
+    """Checks the `.swap` segments that a finished compaction has left.
+
+    Returns the names of all of them if any one is damaged, and otherwise an empty list.
+    """
     swaps = [name for name in finished_among(leftovers_among(files, directory, names)) if name.endswith(LOG + SWAP)]
     return swaps if any(_is_damaged(files, f"{directory}/{name}", int(name[:20])) for name in swaps) else []
 
@@ -420,7 +435,8 @@ def _is_damaged(files: ReadableFiles, path: str, base_offset: int) -> bool:
 def _begins_at(files: ReadableFiles, directory: str, name: str) -> int | None:
     """Returns the offset at which a segment file begins, or None if it has no valid batch.
 
-    The first batch's offset may be damaged, so it is compared with the next two.
+    The first batch's offset may be damaged. So if the first three batches are out of order, the median of their offsets
+    is used.
     """
     path = f"{directory}/{name}"
     offsets = [each.base_offset for each in islice(_valid_batches(files.open(path), files.file_size(path)), 3)]
