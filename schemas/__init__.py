@@ -9,9 +9,10 @@ from and to JSON in `avro/encoder.py`, `decoder.py` and `unions.py`, and in `pro
 All front ends call them through `client/schemas/serde.py`, or `client/schemas/decoder.py` where a schema is optional.
 `tests/features/values` compares the results with stock clients.
 
-A schema's canonical form must stay identical to Confluent's, because registries that share a topic compare that text.
-Where clients cannot load it, only the response is corrected (`protobuf/enum_order.py`). `SCHEMA_EXAMPLES=5000` makes
-the tests in `tests/unit/schemas` generate that many random schemas.
+A schema's canonical text must stay identical to Confluent's, because registries that share a topic compare that text.
+In one case clients cannot load the canonical text. The stored text then stays as it is, and only the registry's
+response is corrected (`protobuf/enum_order.py`). `SCHEMA_EXAMPLES=5000` makes the tests in `tests/unit/schemas`
+generate that many random schemas.
 """
 
 from __future__ import annotations
@@ -48,8 +49,8 @@ def parse(
 ) -> Schema:
     """Parses a schema, or raises InvalidSchemaError.
 
-    `references` has the direct references by name; each of them carries its own references. Pass `stored` for a schema
-    that a registry has accepted already: older registries accepted faults that a new schema must not have, such as an
+    `references` has the direct references by name, and each of them carries its own references. Set `stored` if a
+    registry has already accepted the schema. Parsing then tolerates faults that older registries allowed, such as an
     Avro default of the wrong type, or two definitions of one name.
     """
     if schema_type not in SCHEMA_TYPES:

@@ -43,9 +43,10 @@ def remove_branch_names(type_: FieldType, value: Any) -> Any:
 
 
 def find_changed_branch(writer: FieldType, target: FieldType) -> tuple[str, str] | None:
-    """Finds a record type of `writer` whose JSON a union in `target` would mistake for a different record type.
+    """Checks whether a record that was written with the schema `writer` would land in the wrong union branch if its
+    JSON were encoded with the schema `target`.
 
-    Returns the labels of both records, or None.
+    Returns the names of the correct record type and of the wrongly chosen one, or None if no record would.
     """
     written = {each.label: each.members.keys() for each in _walk(writer) if each.kind is Kind.RECORD}
     for union in find_unions(target):

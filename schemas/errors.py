@@ -43,9 +43,11 @@ class NotJsonError(InvalidValueError):
 
 
 class MismatchError(Exception):
-    """Part of a value does not match its schema. It becomes an InvalidValueError unless another union branch matches.
+    """Raised when part of a value does not match its schema.
 
-    The path is collected while the error propagates, and the message is built last, so valid values pay for neither.
+    Inside a union, the error is caught and the next branch is tried. If no branch matches, it becomes an
+    InvalidValueError. The field's path is collected while the error propagates, and the message is built at the end, so
+    valid values cost nothing extra.
     """
 
     def __init__(self, cause: str, *value: object) -> None:

@@ -29,11 +29,11 @@ _SCALARS: Final[dict[Kind, Any]] = {
 
 
 def example_of(schema: Schema, message: str | None = None) -> Any:
-    """Returns an example value for the schema, including optional fields if the result is valid.
+    """Returns an example value for the schema.
 
-    Otherwise it returns an example with only the required fields. If rules such as a `pattern` reject both examples, it
-    returns the one with the optional fields. Raises InvalidValueError if the schema defines no value type, such as a
-    Protobuf file without messages.
+    The example includes the optional fields, unless it is valid only without them. If it is invalid either way, because
+    of rules such as a `pattern`, it includes them too. Raises InvalidValueError if the schema defines no value type,
+    such as a Protobuf file without messages.
     """
     root = schema.value_type(message)
     examples = [_Builder(schema.schema_type, depth).build(root, 0) for depth in (_OPTIONAL_DEPTH, 0)]

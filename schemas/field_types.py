@@ -1,4 +1,4 @@
-"""The exact types of a schema's fields, in the same terms for all three languages."""
+"""Describes the types of a schema's fields in a form that is common to Avro, JSON Schema and Protobuf."""
 
 from __future__ import annotations
 
@@ -50,9 +50,10 @@ ELEMENT = ""
 
 @dataclass(frozen=True)
 class FieldType:
-    """The type of a value as `Schema.decode` returns it. A union of null and one other type is that type, nullable.
+    """The type of a value as `Schema.decode` returns it.
 
-    Decimals, dates and times are strings in the decoded JSON, and so are Protobuf's 64-bit integers.
+    A union of null and one other type is represented as that other type, with `is_nullable` set. Decimals, dates and
+    times are strings in the decoded JSON, and so are Protobuf's 64-bit integers.
     """
 
     kind: Kind
@@ -94,17 +95,18 @@ class FieldType:
     None if there is no default.
     """
     find_branch: Callable[[Any], tuple[str, Any]] | None = field(default=None, compare=False, repr=False)
-    """For an Avro union, a function that returns the label of a decoded value's branch, and the value without that
-    label.
+    """For an Avro union, a function that finds the branch of a decoded value.
+
+    It returns the branch's name, and the value without its `{"branch": ...}` wrapper.
     """
     load_members: Callable[[], Mapping[str, FieldType]] = field(default=dict, compare=False, repr=False)
 
     @cached_property
     def members(self) -> Mapping[str, FieldType]:
-        """The types of a record's fields or a union's branches, by name, or of an array's or map's elements, under
-        `ELEMENT`.
+        """The types nested in this one.
 
-        They are loaded lazily, because types may be recursive.
+        For a record, these are its fields by name, and for a union its branches by name. An array or a map has its
+        element type under the key `ELEMENT`. The types are loaded lazily, because they may be recursive.
         """
         return self.load_members()
 

@@ -148,8 +148,9 @@ def as_float(value: float | Decimal, kind: str) -> float:
 
 
 def keeps_digits(value: float | Decimal, kind: str) -> bool:
-    """Whether a number survives being stored as a `float` or `double`: it is either held exactly, or printed with the
-    same digits.
+    """Whether a number can be stored as a `float` or `double` (`kind`) without visible change.
+
+    That is the case if the stored number is exactly equal, or if it prints with the same digits, as 0.1 does.
     """
     number = float(value)
     if kind == "float":

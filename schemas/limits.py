@@ -1,4 +1,6 @@
-"""The limits of all three languages, and helpers that enforce them. docs/develop/schemas.md lists them for users."""
+"""The limits on the size and complexity of schemas and values, for Avro, JSON Schema and Protobuf, and helpers that
+enforce them. docs/develop/schemas.md lists the limits for users.
+"""
 
 from __future__ import annotations
 
@@ -109,9 +111,10 @@ def translate_limit_errors(error: type[Exception]) -> Iterator[None]:
 
 
 def finish(walk: Walk[T]) -> T:
-    """Runs a recursive generator (`Walk`) to its result, with an explicit stack instead of Python's.
+    """Runs a recursive computation that is written as generators (`Walk`), and returns its result.
 
-    Definitions that refer to each other can cause deep recursion even in a flat schema.
+    It uses an explicit stack, to avoid Python's recursion limit. Even a schema without deep nesting can cause deep
+    recursion, if its definitions refer to each other.
     """
     stack = [walk]
     result: Any = None

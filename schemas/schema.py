@@ -69,7 +69,7 @@ class Schema(ABC):
     def formatted(self, format: str | None) -> str:
         """Returns the schema's text in the form that the registry's `format` parameter requests.
 
-        As in Confluent's registry, an unsupported format gives `text`.
+        For an unsupported format, the schema's ordinary text is returned, as in Confluent's registry.
         """
         with translate_limit_errors(InvalidSchemaError):
             return self._formatted((format or "").strip().lower())
@@ -141,10 +141,10 @@ class Schema(ABC):
         """
 
     def split_indexes(self, data: bytes) -> tuple[bytes, bytes]:
-        """Splits the result of `encode` into Protobuf's message indexes, which belong with the schema id, and the
-        payload.
+        """Splits the result of `encode` into (message indexes, payload).
 
-        Other languages have no indexes.
+        The indexes say which message of a Protobuf schema was encoded, and belong with the schema id. For Avro and JSON
+        Schema they are empty.
         """
         return b"", data
 
@@ -156,7 +156,10 @@ class Schema(ABC):
         return None
 
     def all_references(self) -> dict[str, Self]:
-        """The transitive references, dependencies first. Of two with the same name, the first one found wins."""
+        """Returns all direct and indirect references by name, each after its own dependencies.
+
+        If two references have the same name, only the first one found is included.
+        """
         found: dict[str, Any] = {}
         seen: set[str] = set()
         stack = [(name, schema, False) for name, schema in reversed(self.references.items())]
@@ -206,7 +209,7 @@ class Schema(ABC):
 
 
 def find_conflicting_file(references: Iterable[tuple[str, Schema]]) -> str | None:
-    """Returns a name under which two different schemas are referred to."""
+    """Returns a reference name that `references` uses for two different schemas, or None if there is no such name."""
     by_name: dict[str, Schema] = {}
     for name, schema in references:
         first = by_name.setdefault(name, schema)

@@ -11,8 +11,10 @@ _CUT_OFF = "is cut off, or has a number of more than 64 bits"
 
 
 class Input:
-    """The decoder's input: the bytes of one Avro value, the read position, and the remaining budget of parts (fields
-    and elements), which limits the work.
+    """The decoder's input: the bytes of one Avro value, and the read position.
+
+    It also counts how many more fields and elements may be decoded, so that a crafted value cannot cause unbounded
+    work.
     """
 
     __slots__ = ("data", "parts", "position", "trial_parts")
@@ -40,8 +42,10 @@ class Input:
 
 
 class Output:
-    """The encoder's output: the bytes written so far, and the remaining budget of parts (fields and elements), which
-    limits the work.
+    """The encoder's output: the bytes written so far.
+
+    It also counts how many more fields and elements may be encoded, so that a crafted value cannot cause unbounded
+    work.
     """
 
     __slots__ = ("data", "parts")

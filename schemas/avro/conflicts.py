@@ -1,8 +1,9 @@
-"""Detects Avro types that a schema's references define in conflicting ways, and values whose meaning depends on which
-definition is used.
+"""Detects Avro type names that have several different definitions in a schema and its references. Values whose meaning
+depends on the definition are rejected.
 
-A client keeps one definition for each name: Java keeps the first that it meets, and confluent-kafka the last. Avro's
-encoding contains no field names, so another definition decodes the same bytes to different values.
+A client keeps only one definition for each name: Java keeps the first that it meets, and confluent-kafka the last.
+Avro's encoding contains no field names, so clients with different definitions can decode the same bytes to different
+values.
 """
 
 from __future__ import annotations
@@ -44,10 +45,11 @@ class Conflicts:
                 raise InvalidValueError(f"Clients would read another value. {describe_conflict(name)}")
 
     def check_read(self, data: bytes) -> None:
-        """Checks that encoded bytes are not ambiguous, when the schema's references define a type in conflicting ways.
+        """Checks that a consumed value is unambiguous, if the schema's references define a type in conflicting ways.
 
-        Raises InvalidValueError if the bytes can be decoded with a conflicting definition, but no such decoding equals
-        this schema's own.
+        The bytes are decoded with this schema's own definition of the type, and with each conflicting one. Raises
+        InvalidValueError if at least one conflicting definition can decode them, and none gives the same value as the
+        schema's own.
         """
         own = self._read(self._own, data)
         for name, decoders in self._decoders.items():

@@ -19,10 +19,10 @@ Reader: TypeAlias = Callable[[Input, int], Any]
 
 class Decoder:
     def __init__(self, plain: Encoder | None, override: Type | None = None) -> None:
-        """Creates a decoder that returns plain JSON if `plain` (the encoder for plain JSON) is given, and otherwise
-        Avro's JSON encoding.
+        """Creates a decoder.
 
-        `override` replaces every type that has the same name.
+        To decode to plain JSON, pass the encoder for plain JSON as `plain`. With None, the decoder returns Avro's JSON
+        encoding. If `override` is given, it is used in place of every type that has its name.
         """
         self._plain = plain
         self._override = override

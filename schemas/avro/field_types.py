@@ -15,8 +15,11 @@ _RENAMED = {"int": Kind.INT32, "long": Kind.INT64, "fixed": Kind.BYTES}
 
 
 def field_type(type_: Type, **of_field: Any) -> FieldType:
-    """Returns the `FieldType` of an Avro type. If it is the type of a record field, `of_field` has that field's
-    attributes, which are added to the result."""
+    """Returns the `FieldType` of an Avro type.
+
+    If the type belongs to a record field, pass that field's attributes, such as its aliases, as keyword arguments. They
+    are added to the result.
+    """
     if type_.kind != "union":
         return _of_branch(type_, **{"is_nullable": type_.kind == "null", **of_field})
     branches = [each for each in type_.members if each.kind != "null"]

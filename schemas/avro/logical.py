@@ -163,10 +163,11 @@ def _decimal_text(scale: int, raw: bytes) -> str | None:
 
 
 def _padded_if_numeric(raw: bytes) -> str | None:
-    """Returns a decimal's bytes as text with a leading zero byte if they could be mistaken for digits, and otherwise
-    None.
+    """Returns a decimal's raw bytes as a string with a zero byte in front, if the bytes happen to look like a number.
+    Otherwise returns None.
 
-    The zero byte does not change the decimal's value, but it distinguishes the bytes "1" from the number 1.
+    For example, the single byte 0x31 is the value 49, but looks like "1". The leading zero byte removes this ambiguity
+    without changing the value.
     """
     text = raw.decode("latin-1")
     return f"\0{text}" if _NUMERIC.fullmatch(text) else None

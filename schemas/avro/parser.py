@@ -181,7 +181,8 @@ class Parser:
     def _fits(self, type_: Type, value: Any, depth: int) -> bool:
         """Whether `value` is a valid default for the type, by Java's rules.
 
-        These check neither the symbols of an enum nor the size of a fixed type.
+        Java's rules check neither that an enum's default is one of its symbols, nor that a fixed type's default has the
+        right size.
         """
         self._budget.spend()
         check_depth(depth, "default")

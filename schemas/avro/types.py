@@ -1,4 +1,7 @@
-"""A parsed Avro schema: a graph of types, in which each use of a name is the named type itself."""
+"""A parsed Avro schema, as a graph of types.
+
+A reference to a named type points directly to that type's object, so the graph may have cycles.
+"""
 
 from __future__ import annotations
 

@@ -1,8 +1,9 @@
 """Chooses the branch of an Avro union for a JSON value. The decoder uses the same rules to decide whether a value must
 be wrapped in its branch's name.
 
-A bare value belongs to the only branch that it fits. If several fit, a number takes the branch that `_rank` prefers,
-and an object the record that needs no defaults. Any other tie is ambiguous, and needs `{"branch": value}`.
+A value without a branch name is assigned to the branch that it fits. If a number fits several branches, `_rank` chooses
+one. If an object fits several records, the record that needs no default values is chosen. Any other tie is ambiguous,
+and the value must then be written as `{"branch": value}`.
 """
 
 from __future__ import annotations
@@ -99,9 +100,11 @@ class Union:
             return True
 
     def find_branch(self, value: Any) -> tuple[str, Any]:
-        """Returns the label of the branch that a decoded value belongs to, and the value without any name wrapper.
+        """Finds the union branch of a decoded value. Returns the branch's name, and the value without its `{"branch":
+        ...}` wrapper, if it has one.
 
-        A decoded record has all its fields, so most values need no trial encoding.
+        A decoded record has all its fields, so the branch can usually be found by comparing field names, without
+        encoding the value.
         """
         indexes = self._candidates.get(type(value), [])
         if isinstance(value, dict):

@@ -1,7 +1,8 @@
-"""Whether a reader's JSON Schema accepts the values of a writer's, by the rules of Confluent's registry 8.
+"""Checks whether a reader's JSON Schema accepts the values of a writer's schema, by the rules of Confluent Schema
+Registry 8.
 
-The rules compare keyword with keyword; they do not reason about sets of values. So they refuse some harmless changes,
-and they allow some harmful ones, which docs/develop/schemas.md lists.
+The rules compare the schemas keyword by keyword, and do not reason about sets of values. So they reject some harmless
+changes and allow some harmful ones. docs/develop/schemas.md lists these.
 """
 
 from __future__ import annotations
@@ -251,8 +252,11 @@ class _Comparison:
         return faults
 
     def _check_covered(self, schema: Node, writer: Shape, step: Step) -> Faults:
-        """Checks a property or item that only the reader's schema declares. It must accept all values that the writer's
-        schema allowed for undeclared properties or items at that place."""
+        """Checks a property or array item that the reader's schema declares, but the writer's does not.
+
+        The writer may still have written it, as an additional property or item. So the reader's `schema` must accept
+        every value that the writer allowed there.
+        """
         before = self._schema_for_others(writer, step)
         faults: list[Fault] = (yield self._compare(schema, before, step)) if before else []
         if faults:
@@ -382,8 +386,11 @@ def _each_item(shape: Shape) -> Node | None:
 
 
 def _rest(shape: Shape) -> tuple[Node | None, Node | None]:
-    """Returns two subschemas of an object or array: the one for additional properties or items, and the one for
-    unevaluated properties or items. If the first is `true`, it is returned as None, which means the same."""
+    """Returns the subschemas for the undeclared members of an object or array, as (additional, unevaluated).
+
+    For an object, these are `additionalProperties` and `unevaluatedProperties`. An absent subschema is None. An
+    additional subschema of `true` is None too, because it means the same.
+    """
     if shape.kind == "object":
         additional, unevaluated = shape["additionalProperties"], shape["unevaluatedProperties"]
     else:
@@ -407,6 +414,9 @@ def _has_default(node: Node) -> bool:
 
 
 def _is_bytes(shape: Shape) -> bool:
-    """Whether a subschema has `"connect.type": "bytes"`. Kafka Connect has declared such fields with different JSON
-    types, and these count as compatible with each other."""
+    """Whether a subschema has `"connect.type": "bytes"`.
+
+    Kafka Connect has used different JSON types for such fields over time, so two of them count as compatible whatever
+    their JSON types are.
+    """
     return isinstance(shape.node.source, dict) and shape.node.source.get("connect.type") == "bytes"

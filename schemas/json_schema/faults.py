@@ -19,7 +19,8 @@ class Step(NamedTuple):
 class Fault(NamedTuple):
     """One incompatibility between two subschemas.
 
-    Its path is relative to that pair, because a pair is compared only once but may be reached from many places.
+    The path is relative to the two subschemas, not to the root. That is because each pair of subschemas is compared
+    only once, but may be reached by many paths.
     """
 
     error_type: str

@@ -139,7 +139,8 @@ class Linker:
     def _refuse(self, path: _Path, cause: str) -> None:
         """Raises InvalidSchemaError for the subschema at `path`.
 
-        For a schema that a registry has already stored, it returns instead, and the caller ignores the invalid part.
+        If the schema is one that a registry has already stored, nothing is raised. The caller then ignores the invalid
+        part.
         """
         if not self._stored:
             raise InvalidSchemaError(f"The schema at {shown(_pointer(path))} {cause}.")

@@ -1,9 +1,9 @@
-"""Converts JSON subschemas to shapes for the compatibility check. Each shape has exactly one kind, such as string or
-`anyOf`.
+"""Converts JSON subschemas to *shapes*, the simplified form that the compatibility check compares.
 
-Confluent's rules compare only shapes of the same kind. A subschema with several kinds of constraints becomes an `allOf`
-of them, and a list of types becomes an `anyOf`. So `{"type": "string", "enum": [..]}` has two branches, and its errors
-mention branches.
+Each shape has exactly one kind, such as string or `anyOf`, because Confluent's rules compare only shapes of the same
+kind. A subschema with several kinds of constraints becomes an `allOf` of them, and a list of types becomes an `anyOf`.
+For example, `{"type": "string", "enum": [..]}` becomes an `allOf` with two branches, which is why error messages about
+it mention branches.
 """
 
 from __future__ import annotations
@@ -93,9 +93,10 @@ class Shapes:
         return tuple(branch for branches in distinct.values() for branch in branches)
 
     def _as_branches(self, node: Node) -> tuple[Shape | Node, ...]:
-        """Returns the branches that one subschema of `allOf`, `anyOf` or `oneOf` counts as.
+        """Converts one entry of an `allOf`, `anyOf` or `oneOf` into branches for the compatibility check.
 
-        From draft 2019-09 on, Confluent's registry counts a subschema with both a type and an enum as two branches.
+        An entry is normally one branch. But from draft 2019-09 on, Confluent's registry counts an entry that has both a
+        type and an enum as two branches.
         """
         keywords = node.keywords
         if node.resource.draft > 7 and "type" in keywords and ("enum" in keywords or "const" in keywords):

@@ -193,9 +193,9 @@ class _Validation:
             raise MismatchError("fits several branches of 'oneOf'", value)
 
     def _branches(self, schemas: list[Node], value: Any, seen: Seen, enough: int) -> int:
-        """Counts the branches that the value matches, stopping at `enough`.
+        """Returns how many of the subschemas in `schemas` the value matches. Counting stops at `enough`.
 
-        If none matches, raises the deepest mismatch, which is the most informative.
+        If the value matches none, raises the MismatchError with the longest path, which is the most informative one.
         """
         fitting = 0
         farthest = MismatchError("fits no branch of the schema", value)

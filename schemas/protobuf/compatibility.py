@@ -1,9 +1,9 @@
-"""Whether a reader's .proto file reads a writer's messages, by the rules of Confluent's registry 8.
+"""Checks whether a reader's .proto file can read a writer's messages, by the rules of Confluent Schema Registry 8.
 
 Messages are matched by name, and fields by number. Enums and their constants may change in any way.
 
-Confluent's versions up to 8.3 judge a field that moves into or out of a `oneof` by other rules: they miss a change of
-its type, and reject some harmless moves. This follows 8.5.
+For a field that moves into or out of a `oneof`, this module follows Confluent's version 8.5. Versions up to 8.3 miss a
+change of such a field's type, and reject some harmless moves.
 """
 
 from __future__ import annotations
@@ -101,7 +101,7 @@ class _Comparison:
         """Yields an incompatibility for each of the reader's oneofs that contains two fields which the writer can set
         together.
 
-        A oneof would keep only one of them.
+        The reader would lose one of the two values, because a oneof holds only one.
         """
         for oneof in oneofs:
             before = [written[field.number] for field in oneof.fields if field.number in written]
@@ -144,10 +144,10 @@ class _Comparison:
         return []
 
     def _types(self, read: _Type, written: _Type) -> Walk[tuple[str | None, list[Incompatibility]]]:
-        """Compares the types of a field.
+        """Compares a field's type in the reader's and the writer's schema.
 
-        Returns the error type (None if they are compatible), and any incompatibilities inside an imported message that
-        cause it.
+        Returns Confluent's error type, or None if the types are compatible. If the field is an imported message, the
+        second result lists the incompatibilities inside that message.
         """
         if read.kind != written.kind:
             return "FIELD_KIND_CHANGED", []

@@ -7,7 +7,7 @@ from typing import Any
 from google.protobuf.descriptor import FieldDescriptor
 
 TYPE = "@type"
-"""The JSON key that names the message in an Any, or the message of a record."""
+"""The JSON key that holds the name of a message type. It is used inside an Any, and at the top of a record's value."""
 UNKNOWN = "@unknown"
 """The JSON key under which fields that the schema does not define are kept, in Base64."""
 

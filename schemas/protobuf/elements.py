@@ -38,7 +38,10 @@ class Option(NamedTuple):
     path: tuple[str, ...] = ()
 
     def nested_value(self) -> Value:
-        """Returns the option's value with its path folded in, as in `(name) = {path: {to: {field: value}}}`."""
+        """Returns the option's value, nested under the field path that follows the option's name.
+
+        For example, the option `(name).a.b = 1` gives `{a: {b: 1}}`.
+        """
         value = self.value
         for step in reversed(self.path):
             value = {f"[{step[1:-1]}]" if step.startswith("(") else step: value}

@@ -1,8 +1,9 @@
 """Moves a proto3 enum's zero constant back to the front, if normalization has sorted negative constants before it.
 
-The normalized text is stored as Confluent's registry prints it, because ids and lookups depend on it. But protoc and
-the runtimes reject that order, so clients get the corrected text. The correction edits the canonical text directly,
-since reading a schema from the registry does not parse it.
+The registry must store the normalized text exactly as Confluent's registry prints it, because ids and lookups depend on
+that text. But protoc and the Protobuf runtimes require the zero constant to come first. So the text is corrected when
+it is sent to a client. The correction edits the text directly, because the registry does not parse a schema in order to
+return it.
 """
 
 from __future__ import annotations

@@ -29,7 +29,8 @@ def message_type(message: Any) -> FieldType:
 def _members(message: Any) -> dict[str, FieldType]:
     """Returns the types of a message's fields, by name.
 
-    Only a field without presence tracking gets a default, because only such a field has a value in every message.
+    A field gets a default only if it has no presence tracking, like a plain proto3 scalar. Other fields can be absent
+    from a message.
     """
     printer = JsonPrinter(json_names=False)
     return {

@@ -1,5 +1,7 @@
-"""Converts a FileDescriptorProto to a syntax tree. Maps stay messages and names stay qualified, as Confluent prints
-them."""
+"""Converts a FileDescriptorProto to a syntax tree.
+
+To match the text that Confluent prints, a map remains a repeated entry message, and type names remain fully qualified.
+"""
 
 from __future__ import annotations
 
@@ -120,7 +122,7 @@ def _range(given: Any, beyond: int) -> tuple[int, int | None]:
 def _text(text: str | bytes) -> str:
     """Returns a descriptor's string as `str`.
 
-    The library returns bytes for a string that is not UTF-8, which raises UnicodeDecodeError here.
+    The `protobuf` library returns bytes if a string is not valid UTF-8. This function then raises UnicodeDecodeError.
     """
     return text if isinstance(text, str) else text.decode()
 

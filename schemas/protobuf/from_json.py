@@ -1,7 +1,8 @@
 """Fills a message from Protobuf's JSON mapping.
 
-The library's `json_format` reads integers through floats, skips characters that are not Base64, and drops the path from
-its errors. This module refuses such input, with the path of the field.
+The `protobuf` library's `json_format` is not used. It rounds integers by reading them as floats, silently skips
+characters that are not Base64, and omits the field's path from its errors. This module rejects input that it cannot
+convert exactly, and names the field.
 """
 
 from __future__ import annotations

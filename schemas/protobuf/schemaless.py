@@ -1,7 +1,8 @@
 """Decodes a Protobuf message without its schema, as `protoc --decode_raw` does.
 
 The wire format has field numbers but no types. So a varint is shown as a signed 64-bit integer, and a fixed-width
-number in hexadecimal. Bytes are shown as text if they are printable, else as a message if they are one, else as Base64.
+number in hexadecimal. Bytes are shown as text if they are printable. Otherwise they are shown as a nested message if
+they parse as one, and as Base64 if they do not.
 """
 
 from __future__ import annotations

@@ -89,7 +89,8 @@ class Codec:
     def decode(self, data: bytes, json_names: bool) -> Any:
         """Decodes message indexes and a message to a JSON value.
 
-        The value gets an `@type` key if `encode` would otherwise mistake it for the file's first message.
+        If the message is not the first one in the .proto file, the value may get an `@type` key. Without that key,
+        `encode` would take the value for the first message.
         """
         try:
             indexes, start = _read_indexes(data)

@@ -1,7 +1,7 @@
 """Checks the size of an encoded message before the library decodes it.
 
-The library gives each inner message memory for all its fields, and an empty message takes two bytes. So a small value
-of a wide message can ask for gigabytes.
+The `protobuf` library allocates memory for all fields of each nested message, even an empty one. An empty message takes
+only two bytes on the wire. So if a message type has many fields, a small value can make the library allocate gigabytes.
 """
 
 from __future__ import annotations

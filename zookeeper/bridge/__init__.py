@@ -5,11 +5,13 @@
     ZooKeeper ─ znode_watcher.py ─→ Tree ────┘ configs.py    └─→ requests ─ bridge.py ─→ cluster
                                                elections.py, all of them pure
 
-Start with `bridge.py`. All of a bridge's state is in the cluster or in ZooKeeper, so it can stop at any moment and
-another one continues. `SEEN` holds a copy of the data that the bridge has processed, which distinguishes a tool's
-change from stale data.
+Start with `bridge.py`. A bridge keeps all its state in the cluster or in ZooKeeper, so it can stop at any moment, and
+another bridge can continue. Under the znode `SEEN`, the bridge keeps a copy of the data that it has processed. If a
+znode differs from its copy, a tool has changed it. If it differs only from the cluster, it is stale.
 
-If the cluster and a tool change the same thing, the cluster wins, except for individual settings. The bridge never
-writes to a ZooKeeper path that holds an Apache Kafka cluster's metadata, so that a migrated cluster can still be rolled
-back. Topic settings are read at 200 topics per second, and the start time and memory grow with the partitions.
+If the cluster and a tool change the same thing, the cluster wins. The exception is a setting that a tool has changed,
+which overrides the cluster's value. The bridge never writes to a ZooKeeper path that holds an Apache Kafka cluster's
+metadata, so that a migrated cluster can still be rolled back.
+
+Topic settings are read at 200 topics per second. The bridge's start time and memory grow with the number of partitions.
 """

@@ -119,7 +119,8 @@ class Bridge:
     def sync(self) -> bool:
         """Synchronizes ZooKeeper and the cluster once.
 
-        Returns False if tools had requests for the cluster, so that the next poll should follow soon.
+        Returns True if there was nothing to send to the cluster. Returns False if tools had made requests through
+        ZooKeeper, in which case the next poll should follow soon.
         """
         if self._cluster_id is None:
             self._cluster_id = self._client.retry(self._client.view).cluster_id or ""

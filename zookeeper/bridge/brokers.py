@@ -92,7 +92,11 @@ def plan_brokers(cluster: Snapshot, tree: Tree, protocol: str, now_ms: int) -> I
 
 
 def _controller(cluster: Snapshot, tree: Tree) -> int | None:
-    """Returns the broker that tools see as the controller."""
+    """Returns the id of the broker to publish in /controller, or None if there is no broker.
+
+    This is the quorum leader, if that is also a broker. Otherwise it is the broker that is already published, or else
+    the one with the lowest id.
+    """
     if cluster.controller in cluster.brokers:
         return cluster.controller
     node = tree.get(CONTROLLER)

@@ -1,7 +1,7 @@
 """Reads a snapshot of the cluster from its brokers.
 
-DescribeConfigs returns all settings of a topic or broker, which is a lot. So each poll reads only those of new or just
-altered resources, plus some others in rotation.
+DescribeConfigs responses are large, because they contain all settings of a topic or broker. So each poll reads settings
+only for the topics and brokers that are new or were just altered, and for some of the others in rotation.
 """
 
 from __future__ import annotations

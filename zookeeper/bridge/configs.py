@@ -4,9 +4,9 @@
     /config/topics/NAME, /config/brokers/ID, /config/users/NAME, /config/users/NAME/clients/NAME, /config/clients/NAME,
     /config/ips/ADDRESS, with <default> for the defaults
 
-A tool reads such a znode, changes a setting, and writes it back whole. The bridge compares it with its copy under SEEN
-and sends the changed settings to the cluster, where they override the current values. For all other settings the
-cluster wins.
+A tool reads such a znode, changes a setting, and writes the whole znode back. To find out which settings the tool has
+changed, the bridge compares the znode with its own copy under SEEN. It sends those settings to the cluster, where they
+override the current values. For all other settings, the cluster's values are written to the znode.
 """
 
 from __future__ import annotations
@@ -104,7 +104,7 @@ def _pending_changes(path: str, there: Config, noted: Config, known: Config | No
 def _update_copy(tree: Tree, path: str, config: Config) -> list[Change]:
     """Returns the changes that store `config` in the bridge's copy of a config znode.
 
-    A znode without settings, as for most topics, has no copy.
+    No copy is kept for a znode without settings, which is the case for most topics.
     """
     return [
         *(
@@ -134,7 +134,10 @@ def noted_path(data: bytes) -> str | None:
 
 
 def quota_entity(path: str) -> dict[str, str | None]:
-    """Returns the quota entity of a znode: names by type, None for the default."""
+    """Converts the path of a config znode to a quota entity, such as `{"user": "alice"}`.
+
+    A name of None stands for the default entity.
+    """
     type_, name, *rest = path.removeprefix("/config/").split("/")
     names = {_KINDS[type_]: name} if not rest else {_KINDS[type_]: name, CLIENT_ID: rest[-1]}
     return {kind: from_path(each) for kind, each in names.items()}

@@ -12,9 +12,9 @@ from zookeeper.bridge.errors import NOT_AUTHORIZED, BridgeError
 from zookeeper.migration.kazoo_client import CONNECT_S, Login, new_client
 
 SESSION_S: Final = 18.0
-"""The bridge's ZooKeeper session timeout, which is Kafka's default for brokers.
+"""The bridge's ZooKeeper session timeout, which equals Kafka's default for brokers.
 
-This long after the bridge's last heartbeat, tools see no brokers.
+If the bridge dies, the brokers' ephemeral znodes disappear after this time.
 """
 
 

@@ -1,4 +1,5 @@
-"""The plan of one poll: changes to znodes, and the admin requests that tools have made through them.
+"""The result of planning one bridge iteration: the znodes to change, and the admin requests to send to the cluster on
+behalf of old tools.
 
 `topics.py`, `configs.py`, `elections.py` and `brokers.py` compute it as pure functions of the cluster and the znodes.
 They also decide which side wins if both have changed.
@@ -76,7 +77,10 @@ Operation = CreateTopic | AddPartitions | DeleteTopic | Reassign | Elect | Alter
 
 
 class AdminRequest(NamedTuple):
-    """A tool's request to the cluster, with the znode changes that report each outcome to the tool."""
+    """A request that an old tool has made through ZooKeeper, to be sent to the cluster.
+
+    `if_done` and `if_refused` are the znode changes that tell the tool about each outcome.
+    """
 
     request: Operation
     if_done: Sequence[Change] = ()

@@ -5,7 +5,7 @@
     /brokers/topics/NAME/partitions/0/state    {"controller_epoch":5,"leader":1,"version":1,"leader_epoch":3,"isr":[1]}
     /admin/delete_topics/NAME                  the topic is to be deleted
 
-The cluster wins, except in these cases, which are a tool's requests:
+If a znode differs from the cluster, the znode is normally overwritten. But these differences are requests from a tool:
 
 - A topic that the cluster does not have, without an id and without states: it is to be created.
 - More partitions than the cluster has, of the same topic: they are to be added.

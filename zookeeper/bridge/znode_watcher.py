@@ -1,7 +1,8 @@
 """Keeps the bridge's copy of its znodes up to date.
 
-All znodes are read once, and again after a lost connection. After that a poll costs a few requests: child lists, and
-znodes whose watches fired. Settings are read after a notification in /config/changes, as brokers did.
+All znodes are read at the start, and again after a lost connection. Every other poll needs only a few requests, for
+lists of children and for znodes whose watches have fired. Config znodes are read when /config/changes announces a
+change, as ZooKeeper-mode brokers did.
 """
 
 from __future__ import annotations
@@ -31,7 +32,10 @@ class ChangedZnodes(NamedTuple):
     topics: set[str]
     configs: set[str]
     notes: list[Change]
-    """The deletions of change notifications, to apply once they are processed."""
+    """The changes that delete the notification znodes under /config/changes.
+
+    They must be applied after the notifications have been processed.
+    """
 
 
 class ZnodeWatcher:
@@ -105,8 +109,10 @@ class ZnodeWatcher:
         )
 
     def _read_topics(self, names: Iterable[str]) -> set[str]:
-        """Reads the changed topics with their subtrees, and returns their names. Only the bridge writes partition
-        states, so they are not watched."""
+        """Reads the znodes of the changed topics, with their subtrees, and returns the topics' names.
+
+        The partition state znodes get no watches, because only the bridge writes them.
+        """
         now = {*names}
         changed = {*self.tree.children(TOPICS)} - now
         self._watched &= now

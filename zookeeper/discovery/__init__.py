@@ -1,7 +1,8 @@
 """Nodes with `zookeeper.connect` and without `process.roles` discover each other in that ZooKeeper.
 
-The result is an ordinary KRaft cluster. ZooKeeper holds only the roster (the cluster's id and its nodes' addresses), of
-which every node has a copy, and an ephemeral presence znode for each process. Start with `serving.py`.
+The result is an ordinary KRaft cluster. ZooKeeper holds only two things. The *roster* is a znode with the cluster's id
+and its nodes' addresses; every node also has a copy on disk. A *presence* is an ephemeral znode that announces one
+running process. Start with `serving.py`.
 
     before the node   serving.py ─── disk.py, connection.py ─→ starting.py (pure): found, join, wait or refuse
                                   └─ settings.py: roles, the controller's listener

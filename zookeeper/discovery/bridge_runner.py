@@ -35,8 +35,8 @@ class BridgeRunner:
     def ensure(self, session: int) -> None:
         """Starts the bridge thread unless it is running.
 
-        `session` counts the node's ZooKeeper sessions. If it has changed, the thread is restarted, because the bridge
-        then needs a new ZooKeeper client too (see connection.py).
+        `session` is a counter that increases whenever the node opens a new ZooKeeper session. If it has changed, the
+        thread is restarted, because the bridge then needs a new ZooKeeper client too (see connection.py).
         """
         is_recent = time.monotonic() - self._began_s < AGAIN_S
         if self._thread is not None and session == self._session and (self._thread.is_alive() or is_recent):
@@ -100,8 +100,8 @@ class BridgeRunner:
 
 
 def _remove_other_cluster(zookeeper: KazooClient, cluster_id: str) -> None:
-    """Deletes the znodes that the bridge of an earlier cluster has left, after this cluster has replaced that one in
-    ZooKeeper.
+    """Deletes the znodes that a previous cluster's bridge has left behind. This is needed after the cluster
+    `cluster_id` has replaced that cluster in ZooKeeper.
 
     The bridge's marker znode is deleted last, so that a crash in between is harmless.
     """

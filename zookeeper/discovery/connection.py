@@ -1,12 +1,13 @@
 """A node's blocking connection to ZooKeeper, which reads and writes the znodes by which nodes find each other
 (`roster.py`).
 
-After any failure the next call creates a new client. A ZooKeeper that has lost its data would reject the old client
-forever, because that client has seen later transactions.
+After any failure, the next call creates a new kazoo client. If ZooKeeper has lost its data, it would reject the old
+client forever, because that client has seen a higher transaction id than the server has.
 
-With `zookeeper.set.acl=true` only the node's login may change new znodes. Otherwise new znodes inherit their parent's
-ACL. A client without the ADMIN permission cannot read other users' password digests in that ACL. Those users are then
-left out, with a warning, and everyone who may create znodes gets ADMIN.
+With `zookeeper.set.acl=true`, only the node's own login may change the znodes that it creates. Otherwise new znodes
+inherit their parent's ACL. That ACL cannot always be copied in full, because ZooKeeper hides other users' password
+digests from a client without the ADMIN permission. Those users are then left out with a warning, and everyone who may
+create znodes gets ADMIN.
 """
 
 from __future__ import annotations
@@ -44,7 +45,7 @@ from zookeeper.migration.znodes.cluster import BROKERS, CLUSTER_ID
 from zookeeper.migration.znodes.topics import TOPICS
 
 SESSION_S: Final = 6.0
-"""The ZooKeeper session timeout, which is how long a killed node's presence znode remains."""
+"""The ZooKeeper session timeout. After a node is killed, its ephemeral znode remains for this long."""
 PROBE_S: Final = 1.0
 HANDSHAKE_S: Final = 10.0
 RESPONSE_TIMEOUT_S: Final = 3.0
@@ -71,7 +72,10 @@ class ZooKeeperConnection:
         """Prepares a connection, which is opened on first use. Raises ValueError if the address is malformed."""
         self.access = access
         self.wake: Callable[[], None] = lambda: None
-        """A callback that is called from another thread when the roster znode or a presence znode has changed."""
+        """A callback for changes of the znodes that list the cluster's members and running processes.
+
+        It is called from another thread.
+        """
         hosts, _, chroot = access.address.partition("/")
         self._hosts = "".join(hosts.split())
         self._servers = collect_hosts(self._hosts)[0]
@@ -102,10 +106,11 @@ class ZooKeeperConnection:
             return View(found and _decode(found[0], Roster), others, *self._occupant(client))
 
     def _occupant(self, client: KazooClient) -> tuple[bool, str | None]:
-        """Returns whether Apache Kafka uses this ZooKeeper path, and the cluster id in /cluster/id.
+        """Returns whether an Apache Kafka cluster uses this ZooKeeper path, and the cluster id in /cluster/id, if any.
 
-        A bridge's znodes look like Kafka's. A bridge writes its marker first and removes it last, so the marker is read
-        both before and after the other znodes.
+        The znodes of a Barnabas bridge look like Kafka's, apart from a marker znode. A bridge writes the marker first
+        and removes it last. So the marker is read both before and after the other znodes, in case a bridge starts or
+        stops in between.
         """
         before = client.exists_async(self._root + ACTIVE), client.exists_async(self._root + BRIDGE)
         cluster = client.get_async(self._root + CLUSTER_ID)
@@ -118,7 +123,7 @@ class ZooKeeperConnection:
         return (has_brokers and not is_active) or (not has_bridge and (has_topics or found is not None)), shown_id
 
     def write(self, roster: Roster) -> bool:
-        """Writes the roster znode, provided that it has not changed since the last poll.
+        """Writes the znode that lists the cluster's members (the roster), unless it has changed since the last poll.
 
         Returns False if another node changed it first. Raises DisconnectedError.
         """

@@ -19,9 +19,10 @@ from client.addresses import Address
 
 NODES: Final = "/barnabas/nodes"
 MEMBERS_MAX: Final = 256
-"""The number of members above which the roster drops absent nodes that are not voters.
+"""The size limit of the cluster's member list in ZooKeeper.
 
-They add themselves again when they start.
+Above this size, members that are neither running nor voters are dropped from the list. They add themselves again when
+they start.
 """
 ABANDONED_MAX: Final = 64
 
@@ -43,7 +44,7 @@ class Roster(Struct, frozen=True):
     cluster_id: str
     founded_ms: int = 0
     replaces: str | None = None
-    """The cluster that previously used this ZooKeeper path."""
+    """The id of the cluster that used this ZooKeeper path before this one, if any."""
     voters: Mapping[int, str] = {}
     """The directory id of each voter, by node id, as the leader last wrote them. Empty while unknown."""
     members: Mapping[int, Member] = {}
@@ -74,10 +75,10 @@ class Presence(Struct, frozen=True):
     is_running: bool = False
     leads: bool = False
     seen: tuple[str, ...] = ()
-    """The tokens of the processes that this process has seen waiting to start.
+    """The tokens (random ids) of the other starting processes that this process has seen in ZooKeeper.
 
-    A presence znode remains for a while after its process is killed. So a waiting process takes another process for
-    alive only once it finds its own token in that process's list.
+    This serves as a liveness check. A killed process's ephemeral znode remains for a while, so a znode does not prove
+    that its process is alive. Process A knows that process B is alive only once A's token appears in B's `seen`.
     """
 
 
@@ -101,9 +102,10 @@ class View(NamedTuple):
 
 
 def lost_voters(voters: Mapping[int, str], present: Sequence[Presence]) -> dict[int, str]:
-    """Returns the voters whose node id is present again, but with another disk.
+    """Returns the voters that have lost their disks, as directory ids by node id.
 
-    An absent voter is not included, since it may still have its disk.
+    A voter has lost its disk if a running process has its node id, but none has its directory id. A voter that is not
+    running is not included, since it may still have its disk.
     """
     ids, directories = {each.node_id for each in present}, {each.directory for each in present}
     return {voter: directory for voter, directory in voters.items() if voter in ids and directory not in directories}

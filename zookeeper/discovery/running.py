@@ -1,11 +1,13 @@
 """Decides a running node's next step, from its role in the quorum and the contents of ZooKeeper. This module does no
 I/O.
 
-If ZooKeeper loses its data while the running cluster cannot reach it, an empty node may found a second cluster. If the
-original cluster reconnects within ten minutes, the second cluster's nodes stop, and keep their data. If it reconnects
-later, both clusters keep running. If two of three voters have lost their disks, the third continues alone after 10 s. A
-broker that has applied metadata changes which the remaining voter lacks then stops. After a restart it follows the
-quorum, and marks unknown topics as stray.
+Two unusual situations are handled here. In the first, ZooKeeper loses its data while the running cluster cannot reach
+it, and a node with an empty disk founds a second cluster. If the original cluster reconnects within ten minutes, the
+second cluster's nodes stop, and keep their data. If it reconnects later, both clusters keep running.
+
+In the second, two of three voters have lost their disks. The third voter then continues alone after 10 s. A broker
+stops if it has applied metadata changes that this voter lacks. After a restart, the broker follows the quorum, and
+marks the topics that the quorum does not know as stray.
 """
 
 from __future__ import annotations
@@ -19,10 +21,13 @@ from zookeeper.discovery.roster import ABANDONED_MAX, Member, Presence, Roster, 
 from zookeeper.discovery.starting import is_taken, why_abandoned, why_not_beside, why_not_here
 
 LEADERLESS_S: Final = 10.0
-"""How long Raft may take to elect a leader before a node concludes that it cannot."""
+"""How long a node waits for Raft to elect a leader, before it concludes that no election can succeed."""
 YOUNG_MS: Final = 10 * 60_000
-"""How long after its founding a new cluster still stops in favour of the running cluster that it has mistakenly
-replaced in ZooKeeper."""
+"""The age up to which a new cluster gives way to an older one.
+
+A new cluster can be founded by mistake while the older cluster cannot reach ZooKeeper. If the older cluster reconnects
+within this time, the new cluster's nodes stop.
+"""
 
 
 class NodeState(NamedTuple):
@@ -37,14 +42,14 @@ class NodeState(NamedTuple):
     """The highest broker id in this node's metadata."""
     leaderless_s: float
     was_listed: bool
-    """Whether this process has seen its cluster in this ZooKeeper."""
+    """Whether this process has ever seen its own cluster's member list (the roster) in this ZooKeeper."""
     now_ms: int
 
 
 class KeepRoster(NamedTuple):
-    """The decision to write this roster to ZooKeeper if it differs from the stored one.
+    """The decision to write this member list (`roster`) to ZooKeeper, if it differs from the stored one.
 
-    If `lost` names voters, the node then becomes the only voter.
+    `lost` names the other voters if all of them have lost their disks. The node then makes itself the only voter.
     """
 
     roster: Roster
@@ -108,10 +113,10 @@ def _beside_other(own: NodeState, view: View, theirs: Roster) -> Step:
 
 
 def _lost_majority(own: NodeState, view: View, roster: Roster) -> dict[int, str]:
-    """Returns the other voters if all of them have come back with new disks, and otherwise an empty dict.
+    """Checks whether all other voters have come back with empty disks, so that this voter must continue alone.
 
-    The voters are listed both in the metadata log and in the roster in ZooKeeper. Either list may be out of date, so
-    the condition must hold for both.
+    Returns their old directory ids by node id if so, and otherwise an empty dict. Both the metadata log and the roster
+    in ZooKeeper list the voters. Either list may be out of date, so the condition must hold for both.
     """
     is_voter = own.voters.get(own.node_id) == own.presence.directory
     if not is_voter or own.leaderless_s < LEADERLESS_S or any(each.leads for each in view.others):

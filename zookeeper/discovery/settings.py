@@ -1,7 +1,7 @@
 """Derives a node's settings from those of a ZooKeeper-mode broker and its placement in the cluster.
 
-Unless set, internal topics get as many replicas as there are brokers at the start, up to three. With `KAFKA_CFG_`
-variables they get one, as in bitnami/kafka.
+Unless the user sets their replication factor, internal topics get one replica for each broker that is running at the
+start, up to three. If the node is configured with `KAFKA_CFG_` variables, they get one replica, as in bitnami/kafka.
 """
 
 from __future__ import annotations
@@ -136,7 +136,11 @@ def _find_endpoint(endpoints: Sequence[Endpoint], name: str) -> Endpoint | None:
 
 
 def _with_inter_broker_listener(broker: OldBroker) -> OldBroker:
-    """Chooses the inter-broker listener if the settings name none, and have none with the default name."""
+    """Returns the broker's settings with an inter-broker listener added, if they need one.
+
+    They need one if they neither name an inter-broker listener nor have a PLAINTEXT listener, which is the default. The
+    listener INTERNAL is chosen if it exists, and otherwise the first.
+    """
     names = [each.listener_name for each in broker.listeners]
     if not names:
         raise ConfigError("listeners names no listener")
@@ -157,7 +161,8 @@ def _number(texts: Mapping[str, str], key: str, default: int) -> int | None:
 def _replicas(brokers: int, given: Mapping[str, str]) -> dict[str, str]:
     """Returns default replication settings for the internal topics, according to the number of brokers.
 
-    Some container images default to 1 and others to 3, and configurations written for either must work.
+    A fixed default would not do. Some container images default to 1 replica and others to 3, and configurations written
+    for either must work.
     """
     count = str(min(brokers, 3))
     found = {"offsets.topic.replication.factor": count}

@@ -1,8 +1,10 @@
-"""Decides whether a starting node founds a cluster, joins one, waits or refuses to start, from its disk and ZooKeeper.
+"""Decides whether a starting node founds a cluster, joins one, waits, or refuses to start. The decision depends on the
+node's disk and on the contents of ZooKeeper.
 
-A node without `broker.id` gets one above `reserved.broker.max.id`. After losing its disk it gets the same id again,
-unless its advertised address has changed or is its container's IP address. A node refuses to start if its id is in use,
-or if ZooKeeper holds Apache Kafka or another cluster.
+A node without `broker.id` is assigned an id above `reserved.broker.max.id`. If it loses its disk, it is recognized by
+its advertised address, and gets the same id again. This does not work if that address has changed, or is a container's
+IP address. A node refuses to start if its id is in use, or if the ZooKeeper path belongs to Apache Kafka or to another
+cluster.
 """
 
 from __future__ import annotations
@@ -16,10 +18,11 @@ from zookeeper.discovery.roster import Member, Presence, Roster, View, lost_vote
 
 OWN_CHROOT: Final = "give this cluster a chroot of its own: zookeeper.connect=HOST:PORT/NAME"
 UNNAMED_DELAYS: Final = 6
-"""How long an empty node waits before it founds a new cluster in place of the old one, if it is unsure whether all old
-voters have lost their disks. The unit is the normal delay before founding a cluster.
+"""A longer wait before a node with an empty disk founds a cluster that replaces the old one, as a multiple of the
+normal wait.
 
-The wait is longer because a node that has no id yet may be either a returning voter or an additional node.
+It applies if the node cannot tell whether all old voters have lost their disks. That happens when some starting nodes
+have no id yet, because each of them may be either a returning voter or an additional node.
 """
 
 
@@ -27,9 +30,9 @@ class StartingNode(NamedTuple):
     presence: Presence
     member: Member
     known: Roster
-    """The roster that the node has stored on disk for its cluster.
+    """The cluster's id and member list, as stored on this node's disk.
 
-    If the disk is empty, this is the roster of the cluster that the node would found.
+    If the disk is empty, they describe the cluster that this node would found.
     """
     first_id: int = 1001
     """The lowest node id that may be assigned automatically."""
@@ -46,8 +49,11 @@ class FoundCluster(NamedTuple):
     node_id: int
     roster: Roster
     delays: int = 1
-    """How long this decision must stay unchanged before it is carried out, as a multiple of the normal delay before
-    founding a cluster. The wait gives nodes with data time to appear."""
+    """How long the node must keep reaching this same decision before it founds the cluster, as a multiple of the normal
+    wait.
+
+    The wait gives nodes that have data from an existing cluster time to appear.
+    """
 
 
 class JoinCluster(NamedTuple):
@@ -85,8 +91,10 @@ def decide(own: StartingNode, view: View) -> Decision:
 
 
 def with_assigned_id(own: StartingNode, view: View) -> Presence:
-    """Returns the node's `Presence` with its assigned node id filled in: the id that the roster has for this disk, or
-    else for this advertised address.
+    """Returns the node's `Presence` with its automatically assigned node id filled in.
+
+    The id is looked up in the cluster's member list, first by this node's directory id, and then by its advertised
+    address.
     """
     if own.presence.node_id is not None or view.roster is None:
         return own.presence
@@ -123,7 +131,11 @@ def why_abandoned() -> str:
 
 
 def is_taken(view: View, cluster_id: str) -> bool:
-    """Whether a ZooKeeper path without a roster is used by a cluster other than `cluster_id`."""
+    """Whether this ZooKeeper path is used by Apache Kafka or by a cluster other than `cluster_id`, judging by Kafka's
+    znodes.
+
+    Used for a path that has no roster (the member list that Barnabas writes).
+    """
     return view.shown_id != cluster_id and (view.has_kafka or view.shown_id is not None)
 
 
@@ -190,7 +202,7 @@ def _with_roster(own: StartingNode, view: View, roster: Roster) -> Decision:
 
 
 def _may_be_unnamed(voters: set[int], roster: Roster, everyone: list[Presence]) -> bool:
-    """Whether the waiting nodes that have no id yet could be the missing `voters`, back with empty disks."""
+    """Whether the missing `voters` could have come back with empty disks, as the starting nodes that have no id yet."""
     # A node that has just got its id does not show it yet, but the roster has its directory.
     by_directory = {member.directory: each for each, member in roster.members.items()}
     present = [by_directory.get(each.directory, each.node_id) for each in everyone]

@@ -10,12 +10,13 @@
     (broker/node/takeover.py imports the bundle at a node's first start)
     commands.py           the steps of `barnabas migrate zookeeper`, in order
 
-Start with `commands.py`. The whole cluster becomes one metadata snapshot, the same for all voters, in an epoch above
-those of its controllers. Ids that ZooKeeper lacks are derived, not random, so the command can run again at any time.
-The rollback compares the wanted znodes with the existing ones, and can be interrupted too. While the cluster is
-migrated, the migration owns `/controller`, which keeps old brokers from leading. Until the migration is final, the
-metadata has `barnabas.compatible.release`: features that old brokers cannot read stay at level 0, and `meta.properties`
-keeps their format.
+Start with `commands.py`. The cluster's metadata becomes one KRaft snapshot, which is the same for all voters. Its epoch
+is above those of the old controllers. Ids that ZooKeeper lacks are derived deterministically, so the command can be run
+again at any time. The rollback can be interrupted and repeated too, because it only writes the znodes that differ.
+
+After the migration, Barnabas owns the znode `/controller`, which keeps old brokers from leading. Until the migration is
+finalized, the metadata contains `barnabas.compatible.release`. While that is set, features that old brokers cannot read
+stay at level 0, and `meta.properties` keeps the old format.
 
 Counterparts: kafka.zk.migration, KRaftMigrationDriver (KIP-866), which need the old cluster to run beside the new.
 """

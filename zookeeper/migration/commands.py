@@ -54,9 +54,11 @@ AT_ONCE: Final = 32
 class Departure(NamedTuple):
     """The status of an already migrated cluster, which is printed in place of a plan.
 
-    ZooKeeper still has the metadata from the time of the migration, so a new plan made from it would be out of date
-    once a KRaft node has run. KRaft nodes do not register in ZooKeeper. One is taken to be running if something
-    responds at the address of an old broker that is not registered there.
+    ZooKeeper still has the metadata from the time of the migration. A new plan made from it would be out of date once a
+    KRaft node has run.
+
+    KRaft nodes do not register in ZooKeeper, so they are detected indirectly. If an old broker is not registered, but
+    something responds at its address, that is assumed to be a KRaft node.
     """
 
     since: str

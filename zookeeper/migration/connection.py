@@ -106,8 +106,12 @@ class ZooKeeper:
     # ---- changing
 
     def claim(self, data: bytes, controller_epoch_version: int) -> bool:
-        """Creates /controller as a persistent znode, and returns True. Returns False if the znode exists with other
-        data, or if a controller was elected since /controller_epoch was read at `controller_epoch_version`."""
+        """Tries to create /controller as a persistent znode, which locks old brokers out. Returns whether that
+        succeeded.
+
+        It fails if the znode already exists with other data. It also fails if /controller_epoch no longer has the
+        version `controller_epoch_version`, which means that a controller has been elected in the meantime.
+        """
         with _translate_errors(self.address):
             known = {CONTROLLER_EPOCH: controller_epoch_version} if controller_epoch_version >= 0 else {}
             if self._is_made([Change(CONTROLLER, data)], known):
@@ -125,10 +129,10 @@ class ZooKeeper:
                         self._client.retry(self._apply_one, change)
 
     def _is_made(self, changes: Sequence[Change], known: Mapping[str, int]) -> bool:
-        """Applies the changes in one transaction, if the znodes in `known` have the given versions, and returns whether
-        that succeeded.
+        """Applies the changes in one transaction, and returns whether that succeeded.
 
-        After a lost response the result is False, although the changes may have been applied.
+        The transaction fails unless each znode in `known` has the given version. If the response is lost, the result is
+        False, although the changes may have been applied.
         """
         try:
             results = begin_changes(self._client, changes, self._acl_for, known).get(timeout=RESPONSE_TIMEOUT_S)

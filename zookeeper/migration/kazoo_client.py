@@ -83,8 +83,9 @@ def new_client(address: str, login: Login, session_s: float, retry: KazooRetry |
 def inherit_acl(client: KazooClient, parent: Sequence[ACL]) -> list[ACL]:
     """Returns the ACL for a new znode, given its parent's ACL as this client has read it.
 
-    A client without the ADMIN permission sees each digest entry masked as `USER:x` (ZOOKEEPER-1392), and a copy of that
-    entry would match nobody. So the client's own digest is filled in again, and other masked entries are left out.
+    ZooKeeper masks each digest entry as `USER:x` for a client without the ADMIN permission (ZOOKEEPER-1392). A copy of
+    a masked entry would match nobody. So the client's own digest is filled in again, and the other masked entries are
+    left out.
 
     If any entry is left out, identities that may create znodes get ADMIN, so that someone can still change the ACL.
     This gives them no new power, since they could have created the znode with any ACL.
@@ -154,8 +155,11 @@ def portions(changes: Iterable[Change]) -> Iterator[list[Change]]:
 def begin_changes(
     client: KazooClient, changes: Sequence[Change], acl_of: Callable[[str], list[ACL]], known: Mapping[str, int]
 ) -> Any:
-    """Starts a transaction without waiting. It fails if a znode's version differs from that in `known`. The response
-    has one result for each version check in `known`, followed by one for each change."""
+    """Starts a ZooKeeper transaction with `changes`, and returns kazoo's asynchronous result.
+
+    `known` maps paths to their expected versions, and the transaction fails if a version differs. The response has one
+    result for each entry of `known`, followed by one for each change.
+    """
     transaction = client.transaction()
     for path, version in known.items():
         transaction.check(path, version)

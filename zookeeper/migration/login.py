@@ -1,5 +1,8 @@
-"""Reads a broker's ZooKeeper credentials from its own files: the context Client of a JAAS file, and zookeeper.ssl.* in
-the property file. A file with USER:PASSWORD is for ZooKeeper's digest scheme, which Kafka's brokers do not use."""
+"""Reads a broker's ZooKeeper credentials from the broker's own files.
+
+These are the section `Client` of its JAAS file, and the zookeeper.ssl.* settings in its server.properties. A separate
+file with USER:PASSWORD can be given for ZooKeeper's digest scheme, which Kafka's brokers do not use.
+"""
 
 from __future__ import annotations
 

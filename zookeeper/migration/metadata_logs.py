@@ -1,7 +1,7 @@
 """Reads the metadata of a stopped cluster from its disks, without writing.
 
-Every majority of the controllers has each committed record. The longest log of a majority has all of them, and is the
-log that the quorum would continue with.
+The logs of a majority of the controllers are enough. Each committed record is in at least one of them, and the most
+up-to-date one has all committed records. It is also the log with which the quorum would continue.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class MetadataLog(NamedTuple):
     path: str
     end: OffsetAndEpoch
     last_epoch: int
-    """The last epoch that this controller saw, which may have no record."""
+    """The highest Raft epoch that this controller has seen. The log may have no record from that epoch."""
 
 
 def find_log(files: ReadableFiles, path: str) -> str:

@@ -1,7 +1,7 @@
 """Converts a cluster's znodes into a KRaft metadata image.
 
-It is the image of a cluster whose brokers are all down: fenced, and leading nothing. The same tree gives the same
-image. Counterpart: ZkMigrationClient.readAllMetadata, and its use in KRaftMigrationDriver.
+In the image, all brokers are fenced and no partition has a leader, as if the whole cluster were down. The conversion is
+deterministic. Counterpart: ZkMigrationClient.readAllMetadata, and its use in KRaftMigrationDriver.
 """
 
 from __future__ import annotations
@@ -54,7 +54,10 @@ _RENAMED_OF_TOPICS: Final[Mapping[str, Sequence[str]]] = {
 class OldCluster(NamedTuple):
     id: str
     release: str
-    """The oldest release that may have to run the cluster after a rollback, as far as is known."""
+    """The oldest Kafka release that the old brokers might be running.
+
+    The cluster stays compatible with this release, so that it can be rolled back.
+    """
     image: MetadataImage
     ignored_topic_settings: Sequence[str]
     """Topic settings that no longer exist."""

@@ -158,7 +158,11 @@ def user_nodes(
     quotas: Mapping[QuotaEntity, Mapping[str, float]],
     credentials: Mapping[tuple[int, str], ScramCredential],
 ) -> Iterator[tuple[str, bytes]]:
-    """Yields the znodes of all entities that have or had quotas or credentials. Their other settings are kept."""
+    """Yields (path, data) for the config znode of each user, client or IP address that has quotas or SCRAM credentials.
+
+    Existing znodes whose quotas and credentials have been removed are included too. Any other settings in a znode are
+    kept.
+    """
     configs: dict[str, dict[str, str]] = {}
     for path, _ in entities(tree):
         there = read_config(tree, path)

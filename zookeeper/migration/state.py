@@ -27,8 +27,10 @@ No broker may have this id, or that broker would consider itself the controller.
 
 
 def claim(snapshot: str, voters: Iterable[Voter] = ()) -> bytes:
-    """Returns the content of /controller after a migration. `snapshot` is the initial snapshot, and `voters` are the
-    controllers."""
+    """Returns the data that a migration writes to /controller, to lock old brokers out.
+
+    The data records the name of the first metadata snapshot, and the `voters` of the new quorum.
+    """
     controllers = ",".join(map(str, voters))
     return write_object(
         {"version": 1, "brokerid": NO_BROKER, "timestamp": "0", OWNER: snapshot, "controllers": controllers}
@@ -40,7 +42,10 @@ def is_claimed(tree: Tree) -> bool:
 
 
 def is_claimed_with(tree: Tree, content: bytes) -> bool:
-    """Whether /controller has this content. Fields that an older version omitted count as equal."""
+    """Whether the /controller znode has the JSON in `content`.
+
+    A field that is missing from the znode is not compared, because older Barnabas versions wrote fewer fields.
+    """
     return is_claimed(tree) and read_object(tree, CONTROLLER).items() <= json.loads(content).items()
 
 

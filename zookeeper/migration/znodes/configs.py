@@ -102,10 +102,11 @@ def config_nodes(
     secrets: Secrets,
     own_keys: Collection[str],
 ) -> Iterator[tuple[str, bytes]]:
-    """Yields the config znodes for a rollback, as (path, data): one for each of `topics`, and those of the brokers.
+    """Yields (path, data) for the config znodes that a rollback writes: one for each of `topics`, and those of the
+    brokers.
 
-    Settings of brokers outside `brokers`, and settings that only old brokers know, are preserved. The settings named in
-    `own_keys` are omitted.
+    Two things are kept from the existing znodes: all settings of brokers that are not in `brokers`, and settings that
+    only ZooKeeper-mode Kafka knows. The Barnabas settings in `own_keys` are not written.
     """
     now = {_path_of(resource): config for resource, config in resources.items() if resource.type in _ROOTS}
     paths = {f"{BROKER_CONFIGS}/{name}" for name in tree.children(BROKER_CONFIGS)}

@@ -106,8 +106,10 @@ def read_reassignments(tree: Tree) -> dict[TopicPartition, tuple[int, ...]]:
 
 
 def read_topics(tree: Tree, cluster_id: str, directory_of: Callable[[int], Uuid]) -> Iterator[TopicImage]:
-    """Yields the topics of a stopped cluster: no partition has a leader, and the next leader gets a new epoch. Topics
-    that are being deleted are omitted. A topic without an id gets a deterministic one.
+    """Converts the topic znodes of a stopped cluster to KRaft topic images.
+
+    No partition has a leader, and the next leader will get a new epoch. Topics that are being deleted are left out. A
+    topic without an id gets a deterministic one.
 
     `directory_of` gives the log directory of a broker's replicas.
     """
@@ -192,7 +194,8 @@ def topic_nodes(tree: Tree, topics: Sequence[TopicImage], controller_epoch: int)
 def _state(partition: PartitionRegistration, controller_epoch: int) -> bytes:
     """Returns the data of a partition's state znode for a rollback.
 
-    It names no leader, so the first controller elects an in-sync replica, in a leader epoch that no log has yet.
+    The state names no leader. So the first old controller elects an in-sync replica, in a new leader epoch that no log
+    contains yet.
     """
     content = {
         "controller_epoch": controller_epoch,
