@@ -55,8 +55,10 @@ class InternalTopic(NamedTuple):
 
 
 def plan_internal_topic(name: str, config: NodeConfig, registered_brokers: int | None) -> InternalTopic:
-    """Returns the settings with which an internal topic is created. `registered_brokers` includes fenced ones, so that
-    an outage never lowers a replication factor. It is None while the number is unknown.
+    """Returns the settings with which an internal topic is created.
+
+    `registered_brokers` is the number of brokers, or None while it is unknown. It includes fenced brokers, so that an
+    outage never lowers a replication factor.
 
     Kafka's defaults need three brokers. Configurations for small clusters lower `offsets.topic.replication.factor`, but
     often forget the other internal topics. On Kafka, transactions or share groups then wait forever. Here those topics
@@ -125,7 +127,8 @@ class AutoTopics:
         self._made: dict[str, float] = {}
         """When the controller confirmed the creation of each topic. This broker's metadata may lag behind."""
         self._failures: dict[str, tuple[float, str]] = {}
-        """When each topic whose creation failed may be retried, and why it failed."""
+        """For each topic whose creation failed: the time from which it may be retried, and the reason for the
+        failure."""
         self._internal_failures: dict[str, str] = {}
         """Why the last attempt to create an internal topic failed."""
         self._registered_brokers: int | None = None
@@ -146,8 +149,10 @@ class AutoTopics:
     def create_as_given(
         self, topics: Sequence[CreateTopicsRequest.CreatableTopic], origin: Origin, pause_s: float
     ) -> dict[str, str]:
-        """Starts creating topics with explicit settings. A topic that fails is not retried for `pause_s`. Returns the
-        reason for each topic that was skipped after such a failure.
+        """Starts creating topics with the settings given in `topics`.
+
+        A topic whose creation has failed is skipped for the next `pause_s` seconds. Returns the skipped topics, each
+        with the reason for its failure.
         """
         now_s = self._clock.monotonic()
         self._failures = {name: failure for name, failure in self._failures.items() if failure[0] > now_s}
@@ -180,7 +185,10 @@ class AutoTopics:
         return self._topics is not None and name in self._topics.by_name
 
     def why_missing(self, internal_topic: str) -> str | None:
-        """Returns the reason to tell clients that wait for an internal topic which could not be created."""
+        """Returns why an internal topic could not be created, as a message for the clients that wait for it.
+
+        Returns None if no failure is known.
+        """
         return None if self.serves(internal_topic) else self._internal_failures.get(internal_topic)
 
     async def until_served(self, names: Collection[str], *, is_known_elsewhere: bool = False) -> None:

@@ -2,8 +2,8 @@
 
 If the active controller is in this process, a request starts immediately, so the requests of a connection keep their
 order. Otherwise it goes to the known quorum leader. During an election, requests wait. An interrupted request is sent
-again, as in Kafka, although its first attempt may have succeeded. The channel does not wait for responses from a
-deposed leader.
+again, as in Kafka, although its first attempt may have succeeded. When the leader changes, the channel stops waiting
+for responses from the old one.
 
 Client requests go in an envelope with the client's principal. The broker's own requests need none, because the
 connection identifies it. Counterpart: NodeToControllerChannelManager, RaftControllerNodeProvider, ForwardingManager
@@ -72,8 +72,8 @@ class ControllerChannel(Protocol):
     def send(
         self, request: Message, version: int | None = None, *, timeout_s: float | None = None
     ) -> asyncio.Future[Message]:
-        """Sends a request to the active controller. `version` is the request's, if the response depends on it; None
-        stands for the newest.
+        """Sends a request to the active controller. Pass `version` if the response depends on the request's version.
+        None means the newest version.
 
         The future fails with REQUEST_TIMED_OUT if no active controller was found in time, or if it did not answer. In
         the latter case the request may still succeed.
@@ -209,7 +209,7 @@ class ClusterControllerChannel:
                 backoff.reset()
 
     async def _wait_for_controller(self, pause_s: float) -> bool:
-        """Waits for a change of the quorum leader. Returns True if one is notified, or False after `pause_s`."""
+        """Waits until the quorum leader changes, or for at most `pause_s`. Returns whether it has changed."""
         self._changed.clear()
         try:
             async with asyncio.timeout(pause_s):

@@ -24,8 +24,10 @@ class ClusterFileState:
         self.unknown_topics: set[str] = set()
         """The topic names that an invalid cluster file may be declaring. These topics are not auto-created."""
         self.defers_auto_creation = False
-        """Whether auto-creation of topics is suspended: until `topics` is known, and while the file is applied to an
-        empty cluster, whose defaults must be set first.
+        """Whether the auto-creation of topics is suspended.
+
+        It is suspended until the topics that the cluster file declares are known. It is also suspended while the file
+        is being applied to an empty cluster, because the file's defaults must be set before any topic is created.
         """
 
     def status(self) -> ApplyStatus | None:

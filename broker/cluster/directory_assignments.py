@@ -1,4 +1,4 @@
-"""Reports to the controller the log directory of each replica whose assignment differs from the metadata (KIP-858).
+"""Tells the controller which log directory a replica is in, whenever the metadata names a different one (KIP-858).
 
 The controller needs this to elect other leaders when a directory fails. Reports are batched briefly, and rejected or
 lost ones are resent. A node with one directory never reports, because the controller already knows it. Below
@@ -56,8 +56,10 @@ class DirectoryAssignments:
             self._task = asyncio.get_running_loop().create_task(self._report())
 
     async def finish(self) -> None:
-        """Sends pending reports immediately. They must survive a shutdown, because the directory may be missing at the
-        next start."""
+        """Sends all pending directory assignments to the controller now, at shutdown.
+
+        They cannot wait for the next start, because the directory may be missing by then.
+        """
         self.close()
         while self._is_supported and self._pending and await self._send(self._next_batch()):
             pass

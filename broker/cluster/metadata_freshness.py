@@ -2,9 +2,9 @@
 hears of a new leader.
 
 The check makes the active controller commit a record, by requesting a block of producer ids that is never used. Once
-that record arrives here, so has everything committed before it. A deposed controller commits nothing, and a replaced
-broker is rejected. The request needs no ACL beyond those that nodes have anyway. Concurrent callers share one request,
-and requests are rate-limited. Apache Kafka has no counterpart: its brokers trust their metadata.
+that record has arrived on this node, all earlier records have arrived too. A deposed controller commits nothing, and a
+replaced broker is rejected. The request needs no ACL beyond those that nodes have anyway. Concurrent callers share one
+request, and requests are rate-limited. Apache Kafka has no counterpart: its brokers trust their metadata.
 """
 
 from __future__ import annotations
@@ -46,8 +46,9 @@ class MetadataFreshnessCheck:
         self._notifier.notify()
 
     async def is_known(self) -> bool:
-        """Confirms that this node's metadata is up to date, sharing a check in progress. Returns False if that
-        fails.
+        """Checks that this node's metadata is up to date, and returns False if that cannot be confirmed.
+
+        If a check is already running, its result is used.
         """
         if self._asking is None or self._asking.done():
             self._asking = asyncio.get_running_loop().create_task(self._request_block())

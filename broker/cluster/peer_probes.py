@@ -1,8 +1,9 @@
 """Finds the listeners of other brokers that this one cannot connect to.
 
-A probe opens a new connection, because firewalls often keep old ones, and closes it without sending anything. The
-peer's kernel accepts it, so a peer without CPU time passes, and no login is attempted. Only brokers that ignore such
-connections are probed (`broker/network/server/probe_filter.py`): never Apache Kafka's, nor those of older releases.
+A probe opens a new connection, because firewalls often keep old ones, and closes it without sending anything. No login
+is attempted. The peer's kernel accepts the connection, so the probe succeeds even if the peer's process is too busy to
+respond. Only brokers that ignore such connections are probed (`broker/network/server/probe_filter.py`): never Apache
+Kafka's, nor those of older releases.
 """
 
 from __future__ import annotations
@@ -33,7 +34,8 @@ TIMEOUT_S: Final = 2.5
 UNROUTED_INTERVAL_S: Final = 30.0
 """The time between probes of a client listener that has never been reached."""
 RECENT_FAILURE_S: Final = 15.0
-"""How long a failed probe counts as recent. After a fix, all brokers have probed again and reported in this time."""
+"""How long a failed probe counts as recent. After a fault is fixed, this is enough time for all brokers to probe again
+and report the result."""
 PEERS_MAX: Final = 4
 """The maximum number of machines that a broker probes, so that the cost does not grow with the cluster."""
 
@@ -72,9 +74,11 @@ def find_targets(cluster: ClusterImage, voters: VoterSet, config: NodeConfig) ->
 
 
 def choose_peers(node: int, machines: Mapping[int, Machine]) -> list[int]:
-    """Returns the ids of the brokers that `node` probes. The machines form a ring, and each probes all brokers on the
-    next `PEERS_MAX` machines. The brokers of one machine divide that work. Brokers on the same machine are skipped,
-    because no firewall lies between them.
+    """Returns the ids of the brokers that the broker `node` probes.
+
+    The machines form a ring, and each machine probes all brokers on the next `PEERS_MAX` machines. If a machine has
+    several brokers, they divide that work. Brokers on the same machine do not probe each other, because no firewall
+    lies between them.
     """
     groups = list(group_by_machine(machines).values())
     position, own = next((position, each) for position, each in enumerate(groups) if node in each)
@@ -114,9 +118,8 @@ class PeerProbes:
         self._clock = clock
         self._states: dict[Target, _ProbeState] = {}
         self._reached: set[Target] = set()
-        """The listeners that have ever been reached. Kept across a peer's restart, after which its port may be
-        blocked.
-        """
+        """The listeners that a probe has ever reached. An entry is kept when its broker restarts, so that a port which
+        is blocked after the restart is recognized as a fault."""
 
     def update(self, cluster: ClusterImage, targets: list[Target]) -> None:
         """Sets the listeners to probe. Failures of a broker that has since been fenced or restarted are forgotten."""
@@ -153,8 +156,10 @@ class PeerProbes:
         state.task = None
 
     def describe(self, responsive_s: float) -> Iterator[ListenerHealth]:
-        """Yields the health of each probed listener. The duration of a failure is capped at `responsive_s`, because
-        probes also time out while this process is stalled.
+        """Yields the health of each probed listener.
+
+        `responsive_s` is the time since this process last stalled. A failure is never reported as lasting longer than
+        that, because probes also time out during a stall.
         """
         now_s = self._clock.monotonic()
         # A failure takes longer than a success, so a part of a peer's first results would look too good.
@@ -170,7 +175,8 @@ class PeerProbes:
             yield ListenerHealth(node, name, role, host, port, failing_ms, target in self._reached, is_recent)
 
     def find_closed_peers(self) -> set[int]:
-        """Returns the brokers that consumers may be unable to connect to, by this broker's last probes alone."""
+        """Returns the brokers that consumers may be unable to connect to, judging only by this broker's latest
+        probes."""
         listeners = tuple(self.describe(0.0))
         lost_by_all = find_listeners_lost_by_all([HealthReport(listeners=listeners)])
         return {

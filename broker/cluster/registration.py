@@ -119,7 +119,8 @@ class BrokerLifecycle:
         self._stored_registration = stored_registration
         self._health_report = health_report
         self.impairment: Impairment | None = None
-        """The impaired broker, if any, named in the controller's last heartbeat response. It may be another broker."""
+        """The broker that the controller has declared impaired (by a hung disk or a blocked port) in its last heartbeat
+        response, or None. It may be this broker or another one."""
         self._intact_logs: IntactLogs | None = None
         self._reported_full: Set[Uuid] = frozenset()
         self._state = BrokerState.NOT_RUNNING
@@ -134,7 +135,8 @@ class BrokerLifecycle:
         self._reports = ReportGuard(logger, clock.monotonic)
         self._offline_directories: list[Uuid] = []
         self._unreported: dict[Uuid, float] = {}
-        """Failed directories that the controller has not acknowledged, with the time by which it must."""
+        """The failed log directories that the controller has not acknowledged yet, each with the deadline for that
+        acknowledgement."""
         self._wake = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
         loop = asyncio.get_running_loop()
@@ -211,8 +213,11 @@ class BrokerLifecycle:
                 self._wake.set()
 
     async def controlled_shutdown(self, timeout_s: float, nobody_left: asyncio.Future[None] | None = None) -> None:
-        """Performs a controlled shutdown. Gives up after `timeout_s`, or when `nobody_left` is done, which means that
-        no node can take over the leaderships."""
+        """Performs a controlled shutdown.
+
+        Stops waiting for the controller after `timeout_s`, or when the future `nobody_left` is done. That future
+        signals that no node is left to take over the leaderships.
+        """
         if self._state is BrokerState.RUNNING:
             self._state = BrokerState.PENDING_CONTROLLED_SHUTDOWN
             self._wake.set()
@@ -289,7 +294,10 @@ class BrokerLifecycle:
             self._state = BrokerState.SHUTTING_DOWN
 
     def _maybe_stop_without_controller(self, error: ApiError) -> None:
-        """Lets the last nodes of a cluster stop, since they have no quorum for a controlled shutdown."""
+        """Lets a broker stop without a controlled shutdown, after several heartbeats have found no controller.
+
+        This happens to the last nodes when a whole cluster is stopped.
+        """
         if self._state is not BrokerState.PENDING_CONTROLLED_SHUTDOWN or error.code != ErrorCode.REQUEST_TIMED_OUT:
             return
         self._failed_shutdown_heartbeats += 1
@@ -321,7 +329,8 @@ class BrokerLifecycle:
     def _check_epoch_is_own(self) -> None:
         """Raises STALE_BROKER_EPOCH if the metadata assigns this broker's epoch to another process.
 
-        Heartbeats carry only the epoch, so the controller cannot tell if another quorum has assigned the same number.
+        That can happen if two separate quorums have assigned the same epoch. The controller cannot detect it, because
+        heartbeats carry only the epoch and not the process's incarnation id.
         """
         stored = self._stored_registration()
         if (

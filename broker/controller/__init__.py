@@ -6,6 +6,6 @@ refused connection means that the process is gone, and the broker is fenced imme
 unreachable broker keeps its session, as in Kafka, because a power failure looks the same as a network partition, in
 which the broker may still be leading. Fencing is a committed record, so a false alarm costs time but never data.
 
-A broker may register again during its old session if the old connection is broken and it has the same log directories,
-which are locked.
+A restarted broker may register before its old session has expired, if the old connection is broken and the broker has
+the same log directories. The directories are locked, so the old process cannot still be using them.
 """

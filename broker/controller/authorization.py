@@ -196,8 +196,9 @@ def _refuse_config_change(change: ConfigChange, requester: Requester, image: Met
 
 
 def _find_new_dead_letter_topics(change: ConfigChange, image: MetadataImage) -> Iterator[str]:
-    """Yields the dead letter topic that a change of a group's configuration sets. The group's current one is left out,
-    because tools send unchanged settings again.
+    """Yields the dead letter topic that a group's configuration change sets, unless the group already has it.
+
+    An unchanged topic needs no authorization, because tools send unchanged settings again.
     """
     if change.resource_type != ConfigType.GROUP:
         return

@@ -2,13 +2,15 @@
 
 When a broker's last heartbeat connection breaks, the controller connects to the broker's listener. A newly active
 controller does the same for every broker. A refused connection means that the process is gone, and the broker is fenced
-now, unless it has sent a heartbeat meanwhile. A hung or unreachable broker does not refuse, and keeps its whole
-session. The kernel closes a dead process's sockets one by one, so the controller tries several times.
+now, unless it has sent a heartbeat meanwhile. A hung or unreachable broker does not refuse the connection, and so is
+fenced only when its session expires. The kernel closes a dead process's sockets one by one, so the controller tries
+several times.
 
 A refusal counts only if this node has connected to that listener before. Otherwise the cause may be a firewall, an
 advertised `localhost` that belongs to another machine, or a new broker that does not listen yet. So every controller,
-active or not, connects to each broker once as soon as it is unfenced. A broker that was never reached keeps its whole
-session, but once its connection is gone, a new process with the same log directories may replace it immediately.
+active or not, connects to each broker once as soon as it is unfenced. A broker that was never reached is also fenced
+only when its session expires. But once its heartbeat connection is gone, a new process with the same log directories
+may replace it immediately.
 
 Apache Kafka has no counterpart: it notices a killed broker only after `broker.session.timeout.ms`.
 """
@@ -44,7 +46,10 @@ class MonitoredConnection(Protocol):
 
 class MonitoredSessions(Protocol):
     def unfenced_brokers(self) -> list[BrokerIncarnation]:
-        """The unfenced brokers of other processes; none while the controller is not active."""
+        """Returns the unfenced brokers, except the one in this process.
+
+        The list is empty while this controller is not active.
+        """
         ...
 
     def endpoint_of(self, incarnation: BrokerIncarnation, listener_name: str) -> Endpoint | None:

@@ -36,7 +36,8 @@ from protocol.schema import Message
 logger = logging.getLogger(__name__)
 
 PARTITIONS_AT_ONCE: Final = 500
-"""The number of partitions from which a broker is removed before the controller handles other requests."""
+"""When a broker is removed from its partitions, the number of partitions that are processed before the controller
+handles other requests in between."""
 
 
 class BrokerSessions:
@@ -126,8 +127,10 @@ class BrokerSessions:
         return (yield from brokers.register_broker(self._controller.view, request, context))
 
     def _is_replaced(self, existing: BrokerRegistration, request: BrokerRegistrationRequest) -> bool:
-        """Whether a new process may replace the registered one before its session expires. The old process is known to
-        be dead if its connection is broken and the new one holds its log directories, which are locked.
+        """Whether a new process may replace the registered broker before that broker's session expires.
+
+        It may if the old process is known to be dead: its connection is broken, and the new process holds the locks on
+        the same log directories.
         """
         is_same_place = not set(existing.directories).isdisjoint(request.log_dirs)
         return is_same_place and self._heartbeats.is_lost(existing.id, existing.epoch)
@@ -207,7 +210,10 @@ class BrokerSessions:
         return self._heartbeats.next_expiry_s()
 
     def restart_sessions(self, now_s: float) -> None:
-        """Restarts every session, because this process could not receive heartbeats until now."""
+        """Restarts the timeout of every broker session.
+
+        Called after this process has stalled, because it could not receive heartbeats during the stall.
+        """
         self._heartbeats.restart_sessions(now_s)
 
     def fence_expired(self, now_s: float) -> None:
@@ -232,9 +238,11 @@ class BrokerSessions:
         return None if broker is None or broker.epoch != incarnation.epoch or broker.fenced else broker
 
     def _leave(self, incarnation: BrokerIncarnation) -> Steps[None]:
-        """Removes the broker from its partitions in batches, interleaved with other requests, and fences it with the
-        last batch. Fencing comes last so that, if the controller changes midway, the new controller sees an unfenced
-        broker and finishes the job.
+        """Removes a broker from its partitions in batches, and fences it with the last batch. Other requests are
+        handled between the batches.
+
+        Fencing comes last in case the active controller changes midway. The new controller then sees an unfenced
+        broker, and finishes the job.
         """
         broker = self._unfenced_broker(incarnation)
         if broker is None:

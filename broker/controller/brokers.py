@@ -2,9 +2,9 @@
 
 A broker that registers is fenced at first. Once its heartbeats show that it has replayed its own registration it is
 unfenced, and leaderless partitions that it may lead get a leader. It is fenced again when its session ends, or, in a
-controlled shutdown, after its leaderships have moved. The registration of a new incarnation first takes the old one out
-of every ISR that it can leave. The registration record comes last, so the broker can simply ask again if the controller
-fails halfway.
+controlled shutdown, after its leaderships have moved. When a restarted broker registers, the controller first removes
+its previous incarnation from the ISRs, where possible. The registration record comes last, so the broker can simply ask
+again if the controller fails halfway.
 
 Counterpart: ClusterControlManager, and the broker parts of ReplicationControlManager (KIP-631, KIP-841, KIP-858,
 KIP-966).
@@ -237,8 +237,9 @@ def _previous_incarnation_records(
 def _is_of_restore(registration: BrokerRegistration) -> bool:
     """Whether the registration was written by a restore from a backup.
 
-    This does not prove that the registering broker has the restored data; only its clean shutdown file does. A matching
-    directory id is not enough, because the operator can format a new voter with the same id.
+    Even if it was, the broker that is now registering may not have the restored data. Only its clean shutdown file
+    proves that it does. A matching directory id is not enough, because the operator can format a new voter with the
+    same id.
     """
     return not registration.listeners
 

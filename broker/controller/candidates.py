@@ -1,9 +1,10 @@
-"""Tracks which replicas are candidates when a leader is elected by the longest log, and which provably lost no records.
+"""Tracks the candidates for a leader election by the longest log, and which of them provably lost no records.
 
-Kafka drops a replica from the eligible leaders when it restarts after an unclean shutdown. Here the replica becomes a
-candidate, and stays one until the partition acknowledges another record. The proof that its log is intact is tied to
-its broker epoch, and must be renewed at every restart. So the proof lapses if a controller that does not track
-candidates handles a restart.
+When a replica restarts after an unclean shutdown, Kafka drops it from the eligible leader replicas. Here the replica
+becomes a *candidate*, and stays one until the partition acknowledges another record.
+
+A candidate whose log is known to be intact is stored with its broker epoch. That epoch must be updated at every
+restart. So if a controller that does not track candidates handles a restart, the log no longer counts as intact.
 """
 
 from __future__ import annotations
@@ -23,10 +24,10 @@ class Restart(NamedTuple):
     is_clean: bool
     intact: IntactLogs | None
     had_log_recovery: bool
-    """Whether the broker's previous process supported reporting the state of its logs after a crash.
+    """Whether the broker's previous process could report the state of its logs after a crash.
 
-    Apache Kafka and older releases do not. They leave no proof that logs are intact, so Kafka's rules apply to their
-    data.
+    Apache Kafka and older releases cannot. They leave no proof that their logs are intact, so Kafka's election rules
+    apply to their data.
     """
 
     def has_kept(self, topic_id: Uuid, partition: int) -> bool:

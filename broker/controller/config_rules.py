@@ -39,7 +39,8 @@ class NodeConfigRules:
         self._layers = ConfigLayers(config)
         self._asked: tuple[Mapping[str, str], Mapping[str, str]] = ({}, {})
         self._effective: dict[tuple[tuple[str, str], ...], list[EffectiveConfig]] = {}
-        """Cached results by topic overrides. They are valid for the most recent cluster and broker settings."""
+        """A cache of effective topic configurations, keyed by the topic's own settings. It is valid only for the
+        cluster and broker settings of the latest call."""
 
     def validate(
         self,
@@ -108,8 +109,10 @@ class NodeConfigRules:
     def effective_topic_config(
         self, topic: Mapping[str, str], broker: Mapping[str, str], cluster: Mapping[str, str]
     ) -> list[EffectiveConfig]:
-        """Returns every topic key with its effective value and source. Unlike in DescribeConfigs, the source is the
-        level at which the key or any synonym was set.
+        """Returns every topic setting with its effective value and its source.
+
+        The source is the level (such as topic or cluster) at which the key or any of its synonyms was set.
+        DescribeConfigs determines the source differently.
         """
         config_layers = self._layers_with(cluster, broker)
         key = tuple(sorted(topic.items()))
@@ -181,8 +184,11 @@ def _of_topics(settings: Mapping[str, str]) -> dict[str, str]:
 
 
 def _check_broker(config: Mapping[str, str], old_config: Mapping[str, str], *, is_cluster_default: bool) -> None:
-    """Validates each key separately; only the target broker can validate them together. Keys stored by another release
-    do not make later changes fail."""
+    """Validates each changed key of a broker's configuration on its own. Only the target broker can validate the keys
+    together.
+
+    Unchanged keys are not checked, so that a key which another release has stored cannot make later changes fail.
+    """
     for name, text in config.items():
         if text != old_config.get(name):
             check_key(name, text, is_cluster_default=is_cluster_default)

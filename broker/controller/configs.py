@@ -118,7 +118,8 @@ def altered_records(view: ControllerView, resource: ConfigResource, operations: 
 
 
 def _find_list(view: ControllerView, resource: ConfigResource, key: str, operation: int) -> str | None:
-    """Returns the list that an operation changes: the resource's own, or else the one that it inherits."""
+    """Returns the current value of the list that an APPEND or SUBTRACT changes: the resource's own value, or else the
+    one that it inherits."""
     if operation not in LIST_OPERATIONS or not view.rules.is_list(resource.type, key):
         return None
     configs = view.image.configs

@@ -107,7 +107,7 @@ Handler: TypeAlias = (
 )
 
 RECORDS_AT_ONCE: Final = 500
-"""The batch size for the records of a non-atomic result."""
+"""The maximum number of records per Raft batch, for a result whose records need not be appended atomically."""
 
 _FAILOVER = "the controller that began it is gone"
 
@@ -119,9 +119,8 @@ class ControllerRequestContext(NamedTuple):
     requester: str
     charge: Charge
     is_application: bool
-    """Whether this is a CreateTopics request from a client without Alter on the cluster, to which
-    `barnabas.topic.min.replicas` applies.
-    """
+    """Whether this is a CreateTopics request from an application, meaning a client without the Alter permission on the
+    cluster. `barnabas.topic.min.replicas` applies only to such requests."""
 
 
 class _DeferredResponse(NamedTuple):
@@ -148,9 +147,9 @@ class Controller:
     ) -> None:
         """Creates a standby controller.
 
-        `local_incarnation` is the incarnation id of the broker in this process, which is alive as long as this
-        controller is. An earlier incarnation with this node's id is dead, because this process holds the log
-        directories, so its session need not expire first.
+        `local_incarnation` is the incarnation id of the broker in this process. That broker is alive as long as this
+        controller is. Any earlier incarnation with the same node id must be dead, because this process has locked the
+        log directories. So the broker may register without waiting for the old session to expire.
         """
         self._settings = settings
         self._rules = rules
@@ -189,9 +188,8 @@ class Controller:
 
     @property
     def image(self) -> MetadataImage:
-        """The speculative metadata image: the committed image plus all records appended since. Valid only while the
-        controller is active.
-        """
+        """The metadata image including all records that this controller has appended, even uncommitted ones (the
+        speculative image). Valid only while the controller is active."""
         return self._image
 
     def add_leadership_listener(self, listener: Callable[[], None]) -> None:
@@ -340,8 +338,10 @@ class Controller:
             self._deferred.append(_DeferredResponse(offset, reply, outcome.response))
 
     def _last_deferred_offset(self) -> int:
-        """Returns the offset that the last pending response waits for, or -1. A read-only request must wait for it too,
-        because it has seen uncommitted changes.
+        """Returns the offset that the latest pending response is waiting to see committed, or -1 if no response is
+        pending.
+
+        A read-only request must wait for that offset too, because it has read uncommitted changes.
         """
         return self._deferred[-1].offset if self._deferred else -1
 
@@ -454,8 +454,9 @@ _WITH_DEADLINE: Final = (
 
 
 def _is_late(request: Message) -> bool:
-    """Whether the request has timed out on arrival, because its timeout is zero or less. An empty request never
-    does.
+    """Whether a request counts as timed out on arrival, because its timeout is zero or negative.
+
+    A request that names no topics never counts as timed out.
     """
     if not isinstance(request, _WITH_DEADLINE) or request.timeout_ms > 0:
         return False

@@ -116,8 +116,10 @@ def remove_expired_tokens(view: ControllerView, now_ms: int) -> ControllerResult
 
 
 def revoke_tokens(view: ControllerView, principals: Set[str]) -> list[VersionedRecord]:
-    """Returns records that remove the delegation tokens which these users own or have requested. If one is a super
-    user, all tokens are removed, because that user could read every HMAC.
+    """Returns records that remove the delegation tokens which these users own or have requested.
+
+    If one of the users is a super user, all tokens in the cluster are removed, because a super user could read the HMAC
+    of every token.
     """
     has_super_user = not principals.isdisjoint(view.settings.super_users)
     records: list[VersionedRecord] = [

@@ -1,8 +1,9 @@
 """Keeps the eligible leader replicas (ELR) correct when min.insync.replicas or the ELR feature changes.
 
-A replica is eligible because its leader acknowledges nothing while the ISR is smaller than min.insync.replicas. So the
-controller and the leader must agree on that minimum. Apache Kafka empties all ELRs when it changes, which leaves a
-partition whose replicas are all down without any replica to elect. Here an ELR stays as long as it is correct.
+A leader acknowledges no records while its ISR is smaller than min.insync.replicas. A replica that leaves such an ISR
+therefore still has all acknowledged records, which is what makes it eligible. So the controller and the leader must
+agree on that minimum. Apache Kafka empties all ELRs when it changes, which leaves a partition whose replicas are all
+down without any replica to elect. Here an ELR stays as long as it is correct.
 
 New clusters have this feature, and `barnabas cluster upgrade` enables it in older ones. With it, `min.insync.replicas`
 is part of the cluster's metadata: a broker ignores the value in its own file, and warns if it differs.
@@ -31,11 +32,14 @@ Response = TypeVar("Response")
 
 
 def add_min_isr_changes(view: ControllerView, result: ControllerResult[Response]) -> Steps[ControllerResult[Response]]:
-    """Adds the partition changes that are needed if the result changes min.insync.replicas or the ELR feature.
+    """Returns `result` with the partition changes added that are needed when it changes min.insync.replicas or the ELR
+    feature.
 
-    A partition's ELR is emptied if its ISR is large enough for the leader to acknowledge records. If the minimum rises,
-    the partition epoch is bumped, so that the leader cannot change the ISR before it has read the new minimum. The
-    order of the records is safe even if there are too many for one batch.
+    A partition's ELR is emptied if its ISR is large enough for the leader to acknowledge records under the old or the
+    new minimum. If the minimum rises, the partition epoch is bumped, so that the leader cannot change the ISR before it
+    has read the new minimum.
+
+    The records are ordered so that the cluster is safe even if they have to be split into several batches.
     """
     if not any(_affects_min_isr(record) for record, _ in result.records):
         return result
@@ -74,12 +78,12 @@ def _affects_min_isr(record: Message) -> bool:
 
 
 def remove_stale_replicas(view: ControllerView) -> Steps[list[VersionedRecord]]:
-    """Returns records that correct the ELRs which a new active controller finds.
+    """Returns records that remove doubtful replicas from the ELRs, when this controller becomes active.
 
-    Apache Kafka and earlier versions of Barnabas leave a replica in the ELR after a reassignment has removed it. It
-    stays there even if a later reassignment adds it back with an empty log. In the metadata, that looks the same as a
-    newly added replica that was really in sync. So a replica that is being added stays eligible only if it was the last
-    leader.
+    Apache Kafka and earlier versions of Barnabas leave a replica in the ELR after a reassignment has removed it. The
+    replica stays there even if a later reassignment adds it back with an empty log. In the metadata, that looks the
+    same as a newly added replica that was really in sync. So a replica that a reassignment is adding stays in the ELR
+    only if it was the partition's last leader.
     """
     records: list[VersionedRecord] = []
     for topic, index, partition in (yield from concerned_partitions(view.image, lambda each: bool(each.elr))):

@@ -42,14 +42,19 @@ class ControllerEventQueue:
         self._next_iteration: asyncio.Handle | None = None
 
     def add(self, steps: Steps[None], give_up: Callable[[], None] = lambda: None) -> None:
-        """Queues the work, and starts it immediately if the queue is empty. `give_up` is called instead if it is
-        dropped."""
+        """Queues an operation, and starts it immediately if the queue is empty.
+
+        If the operation is dropped before it has finished, `give_up` is called.
+        """
         self._jobs.append(_Job(steps, give_up))
         if not self._is_running and self._next_iteration is None:
             self._work()
 
     def drop(self) -> None:
-        """Drops all work, including the running operation. A step that calls this must be the last of its operation."""
+        """Drops all operations, including the running one.
+
+        If an operation calls this itself, it must do no further work afterwards.
+        """
         jobs, self._jobs = self._jobs, deque()
         if self._is_running:
             jobs.popleft()

@@ -162,8 +162,8 @@ def _metadata_version_record(view: ControllerView, level: int, upgrade_type: int
 
 
 def _elr_safety_records(view: ControllerView) -> list[VersionedRecord]:
-    """Returns records that set min.insync.replicas for the whole cluster and remove it from single brokers. ELR needs
-    one value for all."""
+    """Returns records that set min.insync.replicas as a cluster-wide default, and remove it from the settings of
+    individual brokers. Eligible leader replicas (ELR) are safe only if all brokers use the same value."""
     records: list[VersionedRecord] = []
     configs = view.image.configs
     if MIN_INSYNC_REPLICAS not in configs.of_cluster():

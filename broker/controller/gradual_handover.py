@@ -1,4 +1,4 @@
-"""Moves the leaderships of a broker that wants to stop in small steps, before its controlled shutdown begins.
+"""Moves a stopping broker's leaderships away a few at a time, before its controlled shutdown begins.
 
 If hundreds move at once, all their clients authenticate with the new leaders at the same moment, which delays writes.
 Each step is an ordinary election among in-sync replicas: the broker stays active and in every ISR meanwhile. The
@@ -39,8 +39,10 @@ class GradualHandovers:
     def next_step(
         self, view: ControllerView, broker: BrokerIncarnation, now_s: float
     ) -> Steps[list[VersionedRecord] | None]:
-        """Returns the records of the leader elections now due for a stopping broker, possibly none. Returns None when
-        the handover is over and the controlled shutdown should begin.
+        """Returns the records for the next few leader elections that move leaderships off a stopping broker.
+
+        The list is empty if no elections are due yet. The result is None once the handover is over, and the controlled
+        shutdown should begin.
         """
         cluster = view.image.cluster
         stopping = {broker.id} | {

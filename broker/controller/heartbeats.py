@@ -52,7 +52,7 @@ class BrokerHeartbeats:
                 entry.contact_time_s = now_s
 
     def touch(self, broker_id: int, epoch: int, now_s: float) -> None:
-        """Extends the broker's session. Any heartbeat does, even one that gets an error."""
+        """Extends the broker's session. Every heartbeat extends it, even one that gets an error response."""
         entry = self._entry(broker_id, epoch)
         entry.contact_time_s = now_s
         entry.is_lost = False
@@ -70,7 +70,7 @@ class BrokerHeartbeats:
         return None if entry is None else entry.contact_time_s
 
     def lose(self, incarnation: BrokerIncarnation) -> None:
-        """Records that the broker's connection is broken. The next heartbeat corrects that."""
+        """Marks the broker's connection as broken, until its next heartbeat arrives."""
         entry = self._brokers.get(incarnation)
         if entry is not None:
             entry.is_lost = True
@@ -91,7 +91,10 @@ class BrokerHeartbeats:
             entry.controlled_shutdown_offset = -1
 
     def restart_sessions(self, now_s: float) -> None:
-        """Restarts every session, because no heartbeats could be received until now."""
+        """Restarts the timeout of every session.
+
+        Called after this process has stalled, because it could not receive heartbeats during the stall.
+        """
         for entry in self._brokers.values():
             if entry.contact_time_s is not None:
                 entry.contact_time_s = now_s
@@ -118,8 +121,10 @@ class BrokerHeartbeats:
         self._entry(broker_id, epoch).metadata_offset = offset
 
     def begin_controlled_shutdown(self, broker_id: int, epoch: int, offset: int) -> None:
-        """Records that the broker's controlled shutdown has begun. `offset` is the last record that moves its
-        leaderships. Later calls do not change it.
+        """Records that the broker's controlled shutdown has begun.
+
+        `offset` is the offset of the last record that moves its leaderships. If this is called again, the first offset
+        is kept.
         """
         entry = self._entry(broker_id, epoch)
         if entry.controlled_shutdown_offset < 0:

@@ -1,4 +1,4 @@
-"""Collects the brokers' health reports on the active controller, and acts on the verdict of `impairment.py`.
+"""Collects the brokers' health reports on the active controller, and acts when `impairment.py` finds a broker impaired.
 
 An impaired broker hands over its leaderships, and is *demoted* until it has been healthy for some minutes: elections
 choose it only if no other replica can lead. All of this is kept only in memory, so a new controller starts from fresh
@@ -29,11 +29,13 @@ logger = logging.getLogger(__name__)
 
 DEMOTION_S: Final = 180.0
 RESIGN_INTERVAL_S: Final = 60.0
-"""The minimum time between resignations of an impaired controller. If it is elected again sooner, it stays active and
-moves its broker's leaderships itself.
+"""The minimum time between two resignations of an active controller whose own machine is impaired.
+
+If it is elected again within this time, it stays active, and moves the leaderships off its broker itself.
 """
 VERDICTS_PER_ROUND: Final = 3
-"""How often the health reports are evaluated per round of heartbeats from all brokers, while none has changed."""
+"""How many times the brokers' health reports are evaluated in the time that it takes all brokers to send one heartbeat.
+A report that has changed is evaluated at once."""
 
 
 class _ReceivedReport(NamedTuple):
@@ -46,8 +48,8 @@ class _ReceivedReport(NamedTuple):
     def drop_restarted_peers(self, cluster: ClusterImage) -> HealthReport:
         """Returns the health report without its outdated probes: those of brokers that have since restarted.
 
-        A broker's epoch is the offset of its registration. If the sender's metadata ends before that offset, the sender
-        has probed the broker's previous process.
+        A broker's epoch is the offset of its registration record. If the report's sender had not replayed the metadata
+        up to that offset, it probed the broker's previous process.
         """
         current = (each for each in self.report.listeners if cluster.broker_epoch(each.node) <= self.metadata_offset)
         return replace(self.report, listeners=tuple(current))
@@ -66,12 +68,14 @@ class ImpairedBrokers:
         self._resigned_s = -math.inf
         self._unjudged_reports = 0
         self._left_isrs: dict[Impairment, set[tuple[Uuid, int]]] = {}
-        """The partitions from whose ISR each impaired broker has been removed. It is removed only once, because
-        catching up again shows that it can follow that partition.
+        """For each impaired broker, the partitions from whose ISR it has already been removed.
+
+        It is not removed a second time. If it has rejoined an ISR, it is evidently able to replicate that partition.
         """
         self._impairments: dict[int, Impairment] = {}
         self.demoted: dict[int, float] = {}
-        """When each demoted broker last had symptoms."""
+        """The brokers that elections avoid because they are or recently were impaired, each with the time of its last
+        symptom."""
 
     def clear(self) -> None:
         self._received.clear()

@@ -1,9 +1,9 @@
 """Decides whether a broker is impaired: it sends heartbeats, but its disk hangs or a firewall blocks it.
 
-This module does no I/O. There is a verdict only if all active brokers report, and their evidence blames brokers of
-exactly one machine. So there is no verdict in a cluster with Apache Kafka brokers or older releases, or if several
-machines have the fault. A client port that is unreachable on all brokers is ignored, so it does not prevent a verdict
-on another fault. `impaired_brokers.py` acts on the verdict.
+A broker is declared impaired only if all active brokers send health reports, and the reports point to brokers of
+exactly one machine. So no broker is declared impaired in a cluster with Apache Kafka brokers or older releases, or if
+several machines have the fault. A client port that is unreachable on all brokers is ignored, so that it cannot hide
+another fault. This module does no I/O; `impaired_brokers.py` acts on its result.
 
 Apache Kafka has no counterpart: there, an impaired broker removes its healthy followers from the ISR, and keeps
 leading.
@@ -29,17 +29,22 @@ SLOWER_FACTOR: Final = 10
 Otherwise all disks may simply be overloaded.
 """
 WITNESSES_MIN: Final = 2
-"""The minimum number of failed probes for a verdict. If only one fails, the fault may be at either end."""
+"""The minimum number of failed probes for declaring a broker impaired. If only one probe fails, the fault may be at
+either end of the connection."""
 _NEEDED_BY_LEADERS: Final = (ListenerRole.REPLICATION, ListenerRole.CLIENTS)
 
 Reports = Mapping[int, HealthReport]
 
 
 class Evidence:
-    """The current reports of the active brokers, indexed so that judging all of them takes linear time."""
+    """The current health reports of the active brokers, indexed so that checking all brokers for faults takes linear
+    time."""
 
     def __init__(self, machines: Mapping[int, Machine], reports: Reports, after_ms: int) -> None:
-        """Indexes the reports. `machines` maps every active broker to its machine. A fault counts after `after_ms`."""
+        """Indexes the reports.
+
+        `machines` maps every active broker to its machine. A fault counts only once it has lasted for `after_ms`.
+        """
         self._machines = machines
         self._after_ms = after_ms
         self._reports = {node: report for node, report in reports.items() if node in machines}
@@ -76,8 +81,9 @@ class Evidence:
         return found
 
     def has_symptoms(self, node: int, ignored: Collection[Machine] = ()) -> bool:
-        """Whether any report suggests that the broker is impaired, even if that is too little for a verdict. Probes
-        from the `ignored` machines do not count.
+        """Whether any report suggests that the broker is impaired, even if that is not enough to declare it impaired.
+
+        Probes from the `ignored` machines do not count.
         """
         if node in self._reports and (self._has_hung_disk(node) or self._judge_outgoing(node, ignored)):
             return True
@@ -115,8 +121,10 @@ class Evidence:
         return None
 
     def _judge_outgoing(self, node: int, ignored: Collection[Machine] = ()) -> Impairment | None:
-        """Returns an impairment if the broker cannot connect to any other broker, although the others can. It can then
-        neither follow leaders nor complete the transactions that it coordinates.
+        """Returns an impairment if the broker cannot connect to any other broker, although the other brokers can reach
+        each other.
+
+        Such a broker can neither replicate from leaders nor complete the transactions that it coordinates.
         """
         probes = self._list_outgoing(node)
         if not self._are_all_unreachable(probes):
@@ -139,7 +147,10 @@ class Evidence:
 
 
 def summarize(report: HealthReport, after_ms: int) -> object:
-    """Returns a value that changes when a fault in the report begins, ends, or has lasted long enough for a verdict."""
+    """Returns a summary of a health report, for detecting changes.
+
+    The summary changes when a fault begins, when it ends, and when it has lasted for `after_ms`.
+    """
     failures = [
         (each.node, each.name, each.failing_ms is None, each.is_unreachable(after_ms))
         for each in report.listeners
@@ -149,8 +160,10 @@ def summarize(report: HealthReport, after_ms: int) -> object:
 
 
 def can_elect_without(nodes: Set[int], voters: Collection[int], following: Collection[int], reports: Reports) -> bool:
-    """Whether the quorum can elect a leader without `nodes`. Only voters count that are `following` the metadata log
-    and whose controller listener is not reported as unreachable.
+    """Whether the quorum could elect a leader without the voters in `nodes`.
+
+    That needs a majority of all `voters`. A voter counts towards it only if it is in `following` (it is fetching the
+    metadata log), and no report says that its controller listener is unreachable.
     """
     closed = {
         each.node

@@ -2,9 +2,9 @@
 
 Operations that may touch all partitions run in steps (event_queue.py).
 
-A full disk hands its leaderships to in-sync replicas with free space. No election chooses a full replica while another
-can lead, and if all are full, nothing moves. The broker stays registered and keeps its replicas, which lead again after
-the next preferred election.
+The leaderships on a full disk move to in-sync replicas with free space. No election chooses a replica on a full disk
+while another replica can lead. If all replicas are on full disks, nothing moves. The broker stays registered and keeps
+its replicas, which lead again after the next preferred election.
 
 A follower with a full disk leaves the ISR at the first records that it cannot store. If the ISR would fall below
 `min.insync.replicas`, it stays for `replica.lag.time.max.ms`, and writes wait.
@@ -96,9 +96,9 @@ def leader_and_isr_records(
 ) -> Steps[list[VersionedRecord]]:
     """Returns the records that update the leaders and ISRs of `partitions` when one broker goes down or comes back.
 
-    The image still shows the broker as it was, so the broker to add counts as alive and the one to remove as dead. A
-    broker that shut down uncleanly may have lost acknowledged records, so it leaves the ELR, too. Replicas of the
-    broker to remove that are assigned to one of `lost_directories` are marked as lost.
+    The image does not show the broker's new state yet. So `broker_to_add` is treated as alive, and `broker_to_remove`
+    as dead, whatever the image says. A broker that shut down uncleanly may have lost acknowledged records, so it leaves
+    the ELR, too. Replicas of the broker to remove that are assigned to one of `lost_directories` are marked as lost.
     """
 
     def is_acceptable(broker_id: int) -> bool:
@@ -132,7 +132,8 @@ def records_without(view: ControllerView, broker_id: int) -> Steps[list[Versione
 
 
 def reported_log_records(view: ControllerView, reports: LogReports) -> Steps[list[VersionedRecord]]:
-    """Returns the records of the leader elections that a broker's reports of its log ends now make possible."""
+    """Returns the records of the leader elections that have become possible because a broker has reported the end
+    offsets of its logs."""
     partitions = []
     for report in reports.logs:
         topic = view.image.topics.by_id.get(report.topic_id)

@@ -32,8 +32,9 @@ SHORT_WAIT_S: Final = 3.0
 
 
 class Completeness(Enum):
-    """How complete the elected replica's log is known to be. Any value but COMPLETE is recorded as a possible data
-    loss.
+    """How complete the elected replica's log is known to be.
+
+    With any value other than COMPLETE, the election is recorded as a possible data loss.
     """
 
     COMPLETE = "it has every acknowledged record"
@@ -54,10 +55,10 @@ class ElectionState(NamedTuple):
     intact: Collection[int]
     """The replicas in `members` that provably still have all acknowledged records."""
     fallback: int | None
-    """The last leader, which may be elected uncleanly after the long wait for the other replicas.
+    """The partition's last leader, which may be elected uncleanly if the other replicas do not return in time.
 
-    It is None if an eligible replica stopped earlier than the leader, and so may have records that the leader lost in
-    its own failure.
+    It is None if an eligible replica stopped before the leader did. That replica may have records that the leader lost
+    in its own failure.
     """
     waited_s: float
 
@@ -114,8 +115,9 @@ def _is_replaceable(broker_id: int, state: ElectionState) -> bool:
 
     It is skipped only if another former ISR or ELR member has an equally complete log.
 
-    A flipped bit in the last offset can make a log seem the longest, with a gap before its last batch. Compaction
-    leaves gaps too, but only among old records, so no member's log would end within such a gap.
+    A flipped bit in the offset of the last batch can make a log seem the longest. The sign of that is a gap in the
+    offsets before the last batch. Compaction leaves gaps too, but only among old records, so another in-sync replica's
+    log would not end within such a gap.
     """
     report = state.reports[broker_id]
     if report.suspect_end == UNKNOWN:
@@ -130,7 +132,10 @@ def _is_replaceable(broker_id: int, state: ElectionState) -> bool:
 
 
 def _extends(report: LogReport, last_epoch: int, end_offset: int) -> bool:
-    """Whether the reported log contains all of another log, which ends at `end_offset` in `last_epoch`."""
+    """Whether the reported log contains all records of another log.
+
+    That other log's last leader epoch is `last_epoch`, and its end offset is `end_offset`.
+    """
     if report.end_offset < end_offset:
         return False
     if last_epoch == UNKNOWN:
@@ -154,8 +159,8 @@ def _log_end(report: LogReport, reports: Collection[LogReport]) -> tuple[int, in
 def add_loss(losses: tuple[Loss, ...], loss: Loss) -> tuple[Loss, ...]:
     """Returns a partition's list of recorded data losses, with `loss` appended.
 
-    Earlier losses are dropped if their offset is unknown, or if the new loss covers them because their offset is the
-    same or higher.
+    An earlier loss is dropped if its end offset is unknown. It is also dropped if its end offset is at or above that of
+    the new loss, which then covers it.
     """
     earlier = [each for each in losses if each.end_offset != UNKNOWN and not 0 <= loss.end_offset <= each.end_offset]
     return (*earlier, loss)[-LOSSES_MAX:]

@@ -55,8 +55,11 @@ class ElectionType(Enum):
 
 
 class PartitionChange:
-    """Collects the target state of a partition, starting from its current state. `is_acceptable_leader` says whether a
-    broker is alive and its replica's directory is online."""
+    """Builds a change to one partition. It starts from the partition's current state, and the caller sets the target
+    state.
+
+    `is_acceptable_leader` says whether a broker is alive and its replica's directory is online.
+    """
 
     def __init__(
         self,
@@ -137,14 +140,17 @@ class PartitionChange:
 
     @property
     def _is_isr_stale(self) -> bool:
-        """Whether the stored ISR of a leaderless partition lists replicas that are only election candidates. That
-        happens without ELR, where the stored ISR cannot be empty.
+        """Whether the partition has no leader, and its stored ISR lists replicas that are not known to be in sync.
+
+        This happens without the ELR feature, because the stored ISR may not be empty then. Its members are only
+        candidates for an election by the longest log.
         """
         before = self._partition
         return bool(before.isr) and not before.has_leader and before.pending_election is not None
 
     def _empty_doubtful_isr(self) -> None:
-        """Empties the target ISR if it is stale, or if it shrinks to brokers that may all be dead.
+        """Empties the target ISR if its members cannot be trusted to be in sync. That is the case if `_is_isr_stale` is
+        true, or if the ISR is shrinking to brokers that may all be dead.
 
         Otherwise the metadata would claim that those brokers could still acknowledge records, and the partition could
         not recover until the last broker in the ISR came back.
@@ -260,8 +266,9 @@ class PartitionChange:
         self._candidates = []
 
     def _complete_last_loss(self) -> None:
-        """Fills in the end offset of the last recorded loss, once the leader reports its log. It is unknown if an
-        operator forced the election before that report.
+        """Fills in the end offset of the partition's last recorded data loss, once the leader has reported its log.
+
+        That offset is unknown at first if an operator forced the election before the report.
         """
         if self._losses and (last := self._losses[-1]).end_offset == UNKNOWN:
             report = self._reports(last.leader_epoch)[0].get(self._partition.leader)
@@ -289,8 +296,9 @@ class PartitionChange:
     def _keeps_log(self, replica: int) -> bool:
         """Whether the replica still has its log after this change.
 
-        A broker deletes the log of a removed replica. If the replica's log directory is missing, the broker creates an
-        empty log instead, unless the partition's ISR is empty and it needs the old log.
+        A broker deletes the log of a removed replica. If the replica's log directory is missing, the broker normally
+        creates a new, empty log. It does not do so while the partition's ISR is empty, because the old log may then be
+        needed.
         """
         if replica not in self._partition.replicas or replica not in self.replicas:
             return False
@@ -382,10 +390,10 @@ class PartitionChange:
             record.last_known_elr = list(last_known)
 
     def _last_known_leader(self) -> tuple[int, ...]:
-        """Returns the last known leader, to be elected when no replica is in sync or eligible.
+        """Returns the replica to elect when none is in sync or eligible, as a tuple of one broker id, or an empty
+        tuple.
 
-        If the last leader has lost its log, returns the last replica that was eligible instead. The result is a tuple,
-        which may be empty.
+        This is the last known leader. If that leader has lost its log, it is the last replica that was eligible.
         """
         before = self._partition
         last = self.isr[:1] or ((before.leader,) if before.has_leader else before.isr[:1] or before.last_known_elr)

@@ -40,8 +40,10 @@ class _ChangeCategory:
     """Logs the first partition changes of one kind in each period, and counts the rest for a summary line."""
 
     def __init__(self, summary: str, group: str, level: int = logging.INFO) -> None:
-        """Creates a category from two formats for its summary line: `summary` takes the number of changes, and `group`
-        the values that a group of changes shares.
+        """Creates a category. `summary` and `group` are format strings for its summary line.
+
+        `summary` is formatted with the number of changes. `group` is formatted with the values that a group of similar
+        changes has in common.
         """
         self._summary = summary
         self._group = group
@@ -50,10 +52,11 @@ class _ChangeCategory:
         self._rest: Counter[tuple[object, ...]] = Counter()
 
     def log_change(self, line: str, *values: object) -> None:
-        """Logs one change, or only counts it once the period's lines are used up.
+        """Logs one partition change. If the maximum number of lines for this period has been reached, it only counts
+        the change.
 
-        `line` is a format for `values`, which begin with the topic and the partition. Counted changes are grouped by
-        the remaining values.
+        `line` is a format string for `values`, which begin with the topic and the partition. Counted changes are
+        grouped by the remaining values.
         """
         if self._lines < LINES_MAX:
             self._lines += 1
@@ -196,9 +199,9 @@ class PartitionChangeLogger:
 def _was_in_sync(before: PartitionRegistration, record: PartitionChangeRecord) -> bool:
     """Whether the new leader has all records that were acknowledged.
 
-    A leader from outside the old ISR and ELR can still have them: the record that completes a reassignment may add a
-    replica to the ISR, at the old leader's request, and elect it in the same step. But a record that cancels a
-    reassignment may set an ISR that no leader has confirmed.
+    A leader from outside the old ISR and ELR can still have them. The record that completes a reassignment may add a
+    replica to the ISR, at the old leader's request, and elect it in the same step. This does not apply to a record that
+    cancels a reassignment, which may set an ISR that no leader has confirmed.
     """
     if record.leader in before.isr or record.leader in before.elr:
         return True

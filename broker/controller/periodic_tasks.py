@@ -24,7 +24,8 @@ from protocol.metadata.log import NoOpRecord
 logger = logging.getLogger(__name__)
 
 STALL_THRESHOLD_S: Final = 1.0
-"""How late the timer must fire to show that the whole process stalled, so that heartbeats may be unread."""
+"""If the timer fires this many seconds late, the whole process is assumed to have stalled. Brokers' heartbeats may then
+be waiting unread."""
 TIMER_MARGIN_S: Final = 0.001
 """The delay added to a session's deadline for the timer, because a session expires only after its deadline."""
 
@@ -38,9 +39,8 @@ class TaskIntervals(NamedTuple):
     unclean_election_interval_s: float | None = 300.0
     token_check_interval_s: float | None = None
     is_disk_full: Callable[[], bool] = lambda: False
-    """Returns whether the disk is full. No NoOpRecords are written then, as they would use up its reserve within
-    days.
-    """
+    """Returns whether the metadata log's disk is full. No NoOpRecords are written then, because they would use up the
+    disk's reserved space within days."""
 
 
 class PeriodicTasks:

@@ -1,10 +1,10 @@
 """Places replicas in stripes: over racks, over machines, and over the brokers of a machine.
 
-Partitions of one request walk the racks round robin, and each rack its brokers round robin, both from a random start,
-so load spreads over partitions as well as within one. The first replica, the preferred leader, goes to an unfenced
-broker; fenced ones take replicas only where unfenced ones run out, and brokers on their way down or with all
-directories cordoned take none. When as many partitions were placed as there are unfenced brokers, racks and brokers are
-shuffled, so assignments do not repeat.
+The partitions of one request go through the racks in round-robin order, and within each rack through its brokers. Both
+start at a random position. This spreads the replicas of each partition, and also the partitions themselves. The first
+replica, the preferred leader, goes to an unfenced broker. Fenced brokers get replicas only if there are not enough
+unfenced ones. Brokers that are shutting down, or whose directories are all cordoned, get none. After as many partitions
+as there are unfenced brokers, the racks and brokers are shuffled, so that assignments do not repeat.
 
 The brokers of one machine (`common/machines.py`) fail together. So machines take turns within a rack. A machine gets a
 second replica of a partition only if every other machine has one. That includes machines that are down, because an
@@ -45,7 +45,10 @@ T = TypeVar("T")
 
 
 class ReplicaPlacer:
-    """Places the partitions of one request. One placer serves all its topics, so that their load spreads, too."""
+    """Places the replicas of new partitions.
+
+    One placer is used for all topics of a request, so that together they are spread evenly too.
+    """
 
     def __init__(
         self,
@@ -103,9 +106,8 @@ class ReplicaPlacer:
         )
 
     def _spread(self, brokers: Iterable[BrokerRegistration], replication_factor: int) -> list[int]:
-        """Returns the numbers of distinct brokers, machines and racks that one partition can use among these
-        brokers.
-        """
+        """Returns [brokers, machines, racks]: how many of each the replicas of one partition can be spread over, using
+        only these brokers. No count exceeds the replication factor."""
         ids = [each.id for each in brokers]
         counts = len(ids), self._topology.count_machines(ids), self._topology.count_racks(ids)
         return [min(each, replication_factor) for each in counts]
@@ -120,8 +122,11 @@ def replication_error(replication_factor: int, reason: str) -> ApiError:
 
 
 def default_directory(cluster: ClusterImage, broker_id: int, *, has_directory_ids: bool) -> Uuid:
-    """Returns the directory of a new replica. It is known only if the broker has just one; else the broker chooses, and
-    reports it."""
+    """Returns the log directory to record for a new replica.
+
+    The controller knows the directory only if the broker has just one. Otherwise the result is a placeholder, and the
+    broker later reports the directory that it has chosen.
+    """
     broker = cluster.brokers.get(broker_id)
     if not has_directory_ids:
         return MIGRATING_DIRECTORY

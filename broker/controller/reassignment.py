@@ -4,9 +4,9 @@ with an ISR change.
 While a reassignment lasts, the partition has its target replicas followed by those to be removed, and records which
 are being added and removed. Counterpart: the reassignment parts of ReplicationControlManager (KIP-455, KIP-860).
 
-When a reassignment ends, its replication throttle is removed, even if no tool waits for it. Only lists of throttled
-replicas that are marked for automatic removal are removed, so a throttle that a user has set stays. Apache Kafka leaves
-all of this to its reassignment tool.
+When a reassignment ends, its replication throttle is removed, even if no tool waits for it. This applies only to lists
+of throttled replicas that are marked for automatic removal, so a throttle that a user has set stays. Apache Kafka
+leaves all of this to its reassignment tool.
 """
 
 from __future__ import annotations
@@ -155,7 +155,10 @@ def list_partition_reassignments(
 def ended_throttles(
     before: MetadataImage, after: MetadataImage, records: Iterable[VersionedRecord]
 ) -> list[VersionedRecord]:
-    """Returns records that remove the throttles of the reassignments that `records` ended between the two images."""
+    """Returns records that remove the replication throttles of reassignments that have just ended.
+
+    `records` are the changes that led from the image `before` to the image `after`.
+    """
     touched = {
         record.topic_id
         for record, _ in records

@@ -44,7 +44,12 @@ def check_not_replaced(
 
 
 def list_replaced_directories(existing: BrokerRegistration, directories: list[Uuid]) -> tuple[Uuid, ...]:
-    """Returns the ids of the replaced log directories to store when the broker registers again with `directories`."""
+    """Returns the ids of the log directories to store as replaced, when a registered broker registers again with
+    `directories`.
+
+    If the broker has none of its former directories, its disks were replaced, and the former directories are added to
+    the list.
+    """
     known = {*existing.directories, *existing.replaced_directories}
     # A restore writes registrations without listeners. Their directories are up to date, and have yet to start.
     if existing.listeners and known.isdisjoint(directories):

@@ -17,7 +17,8 @@ class ReportedLogs:
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
         self._by_broker: dict[int, dict[_Key, tuple[LogReport, float]]] = {}
-        """Each report with the time when it first arrived."""
+        """The reports of each broker, by broker id and then by (topic id, partition, leader epoch). Each report is
+        stored with the time when it first arrived."""
         self._time_ms = 0
 
     def update(self, broker_id: int, reports: LogReports | None) -> None:

@@ -41,8 +41,11 @@ UNCLEAN_LEADER_ELECTION = "unclean.leader.election.enable"
 
 
 class EffectiveConfig(NamedTuple):
-    """A key of a topic with the value in force. `source` is Kafka's id: 1 the topic's own, 2 dynamic broker, 3 dynamic
-    default of all brokers, 4 the properties file, 5 default."""
+    """A topic setting with its effective value.
+
+    `source` is Kafka's id for where the value comes from: 1 for the topic, 2 for the broker's dynamic settings, 3 for
+    the dynamic default of all brokers, 4 for the properties file, and 5 for the built-in default.
+    """
 
     name: str
     value: str | None
@@ -75,19 +78,24 @@ class ConfigRules(ListRules, Protocol):
         broker: Mapping[str, str],
         cluster: Mapping[str, str],
     ) -> None:
-        """Raises ApiError if the resource's name, a key or a value of its whole new configuration is not valid. A topic
-        inherits the settings of the broker and the cluster."""
+        """Raises ApiError if the resource's name is invalid, or any key or value in `config`, its complete new
+        configuration.
+
+        `broker` and `cluster` are the dynamic settings that a topic inherits.
+        """
         ...
 
     def topic_value(
         self, key: str, topic: Mapping[str, str], broker: Mapping[str, str], cluster: Mapping[str, str]
     ) -> str:
-        """Returns the value in force of a topic key: the topic's own, or else the broker's, the cluster's, the file's,
-        or the default."""
+        """Returns the effective value of a topic setting.
+
+        In order of precedence, it comes from the topic, the broker, the cluster, the properties file, or the default.
+        """
         ...
 
     def min_replicas(self, broker: Mapping[str, str], cluster: Mapping[str, str]) -> int:
-        """Returns the value in force of barnabas.topic.min.replicas."""
+        """Returns the effective value of barnabas.topic.min.replicas."""
         ...
 
     def effective_topic_config(
@@ -104,7 +112,8 @@ class ControllerSettings(NamedTuple):
     num_partitions: int = 1
     delete_topic_enable: bool = True
     voter_ids: tuple[int, ...] = ()
-    """The controllers of a static quorum. Their ids count as registered."""
+    """The node ids of the controllers in a static quorum. These nodes count as part of the cluster even if they have
+    not registered."""
     tokens: TokenSettings | None = None
     """The settings of delegation tokens; None if they are disabled."""
     ignores_letter_case: bool = False
@@ -136,8 +145,10 @@ class ControllerView(NamedTuple):
         return full is not None and partition.directory(broker_id) in full
 
     def rank_as_leader(self, partition: PartitionRegistration, broker_id: int) -> tuple[bool, float]:
-        """Returns a sort key for leader candidates: healthy replicas first, then demoted ones (longest without symptoms
-        first), and replicas on full disks last.
+        """Returns a sort key for choosing a partition's leader; lower is better.
+
+        Healthy replicas come first. Next are replicas on brokers that were recently impaired, those longest without
+        symptoms first. Replicas on full disks come last.
         """
         return self.is_full(partition, broker_id), self.demoted_brokers.get(broker_id, -math.inf)
 
@@ -174,8 +185,10 @@ class ControllerView(NamedTuple):
 
 
 class ControllerResult(NamedTuple, Generic[Response_co]):
-    """The records to append and the response. Records of an atomic outcome must be one Raft batch; others may be cut
-    into several."""
+    """The records to append, and the response to send once they are committed.
+
+    With `is_atomic`, the records must form one Raft batch. Otherwise they may be split into several.
+    """
 
     records: Sequence[VersionedRecord]
     response: Response_co
@@ -242,7 +255,10 @@ class MetadataQuorum(Protocol):
 
     @property
     def log_end_offset(self) -> int:
-        """The offset of the next record. Records that are scheduled and not written yet count."""
+        """The offset that the next record will get.
+
+        Records that are scheduled but not yet written are taken into account.
+        """
         ...
 
     @property

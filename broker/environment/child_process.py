@@ -165,7 +165,10 @@ class ChildProcess:
 
 
 def _duplicate(files: Sequence[File | socket.socket]) -> list[int]:
-    """Returns new descriptors, because a file may be closed, and its number reused, before the message is sent."""
+    """Duplicates the files' descriptors, for sending them to the child.
+
+    The original files may be closed, and their descriptor numbers reused, before the message is sent.
+    """
     descriptors: list[int] = []
     try:
         for file in files:

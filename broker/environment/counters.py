@@ -153,7 +153,10 @@ class TopicsStats:
         return stats
 
     def forget(self, topic: str) -> None:
-        """Drops the counts of a topic that has no partition here any more. They stay in `total`."""
+        """Drops the statistics of a topic that no longer has a partition on this broker.
+
+        Its counts remain part of `total`.
+        """
         stats = self.by_name.pop(topic, None)
         if stats is not None:
             self._gone.add(stats)

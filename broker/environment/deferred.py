@@ -3,8 +3,8 @@
 An asyncio future runs its callbacks in the next loop iteration, so each link in a chain of futures costs an iteration.
 A `Deferred` runs them inside the call that sets the result, which suits frequent waiters such as fetches. The callbacks
 may change any state, so set a result only directly from an event loop callback, never in the middle of a state change.
-The exception is an encoded response, whose callback merely writes it to the connection. `AnyFuture` is either kind.
-`then` chains asyncio futures where an extra iteration does not matter.
+A result that is an encoded response may be set at any time, because its callback only writes it to the connection.
+`AnyFuture` is either kind. `then` chains asyncio futures where an extra iteration does not matter.
 
 A request is *parked* when it has taken effect and its response waits for such a result
 (`broker/network/server/outcome.py`). Requests in Kafka's purgatory keep Kafka's names, `DelayedProduce` and
@@ -66,7 +66,7 @@ class Deferred(Generic[T]):
         self._finish()
 
     def give(self, result: T) -> None:
-        """Sets the result, unless this is already done or cancelled."""
+        """Sets the result and runs the callbacks. Does nothing if this Deferred is already done or cancelled."""
         if not self._is_done:
             self.set_result(result)
 
@@ -75,7 +75,10 @@ class Deferred(Generic[T]):
         self._finish()
 
     def take_over(self, done: asyncio.Future[T] | Deferred[T]) -> None:
-        """Copies the outcome of a completed future, unless this is already done."""
+        """Completes this Deferred with the result or exception of the finished future `done`.
+
+        Does nothing if this Deferred is already done.
+        """
         if self._is_done:
             return
         if done.cancelled():
@@ -112,7 +115,10 @@ class Deferred(Generic[T]):
                 logger.exception("a callback has failed")
 
     def as_future(self) -> asyncio.Future[Any]:
-        """Returns a future of asyncio, for callers that await the result. Cancelling the future cancels this too."""
+        """Returns an asyncio future for the result, for callers that await it.
+
+        Cancelling that future also cancels this Deferred.
+        """
         future: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
 
         def hand_on(done: Deferred[T]) -> None:
@@ -134,9 +140,10 @@ AnyFuture: TypeAlias = asyncio.Future[Any] | Deferred[Any]
 
 
 def then(future: asyncio.Future[T], make: Callable[[T], R]) -> asyncio.Future[R]:
-    """Returns a future of `make(result)`.
+    """Returns a new future whose result is `make` applied to the result of `future`.
 
-    An exception of `future`, or of `make`, becomes its exception. Cancelling it cancels `future`."""
+    If `future` fails or `make` raises, the new future gets that exception. Cancelling the new future cancels `future`.
+    """
     result: asyncio.Future[R] = future.get_loop().create_future()
 
     def complete(done: asyncio.Future[T]) -> None:

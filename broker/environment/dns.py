@@ -1,4 +1,4 @@
-"""Resolves host names so that one name that DNS does not answer delays no other.
+"""Resolves host names in such a way that a hanging DNS lookup of one name does not delay the lookups of others.
 
 `getaddrinfo` blocks and cannot be cancelled. The event loop runs it on two threads, which the abandoned lookups of a
 dead host soon fill. Here each name has at most one lookup at a time, on a thread of its own. The last good addresses of
@@ -29,7 +29,7 @@ class _Host:
     addresses: list[str] | None = None
     lookup: Future[list[str]] | None = None
     is_stale: bool = False
-    """Whether a lookup has failed or timed out since `addresses` were resolved."""
+    """Whether `addresses` may be out of date, because a later lookup has failed or timed out."""
 
     @property
     def is_resolving(self) -> bool:

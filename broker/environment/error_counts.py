@@ -1,8 +1,8 @@
 """Counts the error codes in a response, at any depth.
 
 As in Apache Kafka, NONE counts too, once per topic, partition or group in the response. The counting function of each
-response class is generated, like its encoder. The C encoder counts by itself while all codes are NONE. Counterpart:
-AbstractResponse.errorCounts.
+response class is generated, like its encoder. If all codes in a response are NONE, the C encoder counts them as it
+encodes, and this function is not needed. Counterpart: AbstractResponse.errorCounts.
 """
 
 from __future__ import annotations

@@ -27,8 +27,9 @@ class FileRange:
     __slots__ = ("disk", "file", "position", "size")
 
     def __init__(self, file: ReadableFile, position: int, size: int, disk: str = "") -> None:
-        """Creates a range of `size` bytes at `position`. `disk` names the log directory whose threads read it if it is
-        not in the page cache.
+        """Creates a range of `size` bytes at `position` in the file.
+
+        `disk` names the file's log directory. Data that is not in the page cache is read on that directory's threads.
         """
         self.file = file
         self.position = position
@@ -41,8 +42,9 @@ class FileRange:
     def send_cached(self, socket: int, head: Buffer, offset: int, size: int) -> int:
         """Sends `head` and then `size` bytes at `offset` with sendfile. Returns the number of bytes sent.
 
-        The socket must be non-blocking. Only cached bytes that the socket accepts are sent. Returns 0 also if sendfile
-        is unavailable or the peer is gone; the next write reports the latter.
+        The socket must be non-blocking. Sending stops at the first byte that is not in the page cache, or when the
+        socket is full. The result is also 0 if sendfile is unavailable or the peer has disconnected. A disconnect is
+        then reported by the next write.
         """
         file = self.file.fileno()
         if send_cached is None or file < 0:

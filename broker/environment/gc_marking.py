@@ -1,9 +1,10 @@
 """A full garbage collection in short steps.
 
-Python's collector cannot pause, and its time goes to the live objects. So this module first finds the live objects in
-short steps, by following references from some roots, and freezes them. The collector then scans only the remaining
-objects. Only the collector decides what is garbage, so the program may change anything between the steps. A live object
-that the steps missed only costs time, and an object that died after it was marked stays until the next collection.
+Python's collector cannot be interrupted, and spends most of its time scanning live objects. So this module first finds
+the live objects in short steps, by following references from some roots, and freezes them. The collector then scans
+only the remaining objects. Only the collector decides what is garbage, so the program may change anything between the
+steps. A live object that the steps missed only costs time, and an object that died after it was marked stays until the
+next collection.
 """
 
 from __future__ import annotations
@@ -21,7 +22,8 @@ REFERENCES_PER_STEP: Final = 20_000
 def collect_in_steps(roots: list[object]) -> Iterator[None]:
     """Runs a full garbage collection, yielding between steps, and freezes the surviving objects.
 
-    Frozen garbage is freed too. No other collection may run meanwhile. Without the C extension, it is all one step.
+    Objects that were frozen earlier and have since become garbage are freed too. No other collection may run meanwhile.
+    Without the C extension, the whole collection is a single step.
     """
     gc.disable()  # The youngest generation holds the objects found so far.
     try:

@@ -15,7 +15,7 @@ from contextlib import contextmanager
 def without_collection() -> Iterator[None]:
     """Runs its block without the garbage collector, and then freezes all existing objects.
 
-    Only the owner of the process may use it.
+    This affects the whole process, so a node that is embedded in another program must not use it.
     """
     gc.disable()
     try:

@@ -18,14 +18,18 @@ from typing import Final
 from broker.environment.gc_marking import collect_in_steps
 
 NEW: Final = 3_000
-"""The threshold for collecting young objects. With the default, a request for 100 partitions triggers two collections,
-although requests leave almost no garbage."""
+"""The garbage collector's threshold for collecting young objects.
+
+With Python's lower default, a request for 100 partitions would trigger two collections, although requests leave almost
+no garbage.
+"""
 NEVER: Final = 2**30
 OLD: Final = 2_000
-"""The number of surviving objects above which they are frozen. Scanning this many takes a millisecond or two."""
+"""The number of objects that must have survived garbage collection before they are frozen (`gc.freeze`). Scanning this
+many takes a millisecond or two."""
 FULL_COLLECTION_S: Final = 600.0
 MANY: Final = 10_000
-"""The number of young objects at or above which they are frozen without being scanned for garbage.
+"""If there are at least this many young objects, they are frozen (`gc.freeze`) without being scanned for garbage.
 
 A scan would take too long, and most of the objects belong to a response in progress.
 """
@@ -86,14 +90,17 @@ class GcScheduler:
 
 
 def count_objects() -> int:
-    """Counts the objects tracked by the collector, in one call, so no other thread runs while their list exists.
+    """Counts the objects that the garbage collector tracks.
 
-    The list refers to tuples that other threads are still building, and Python fails to resize such a tuple.
+    The list of objects is built, counted and freed without releasing the GIL. The list refers to tuples that other
+    threads are still building, and such a thread would fail if it resized its tuple while the list exists.
     """
     return next(map(len, iter(gc.get_objects, None)))
 
 
 def blocks_in_use() -> int:
-    """Counts allocated memory blocks in well under a millisecond. If the allocator cannot, counts frozen objects
-    instead."""
+    """Returns the number of allocated memory blocks, which takes well under a millisecond.
+
+    If the allocator does not count its blocks, returns the number of frozen objects instead.
+    """
     return sys.getallocatedblocks() or gc.get_freeze_count()

@@ -1,4 +1,7 @@
-"""Remembers across restarts which object store a URL has led to, in a file beside the metadata log."""
+"""Remembers across restarts which object store was found at a URL, so that a replaced store is noticed.
+
+The state is in a file beside the metadata log.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +30,8 @@ class KnownStore(msgspec.Struct, frozen=True, omit_defaults=True):
     metadata_records: tuple[tuple[int, int, int], ...] = ()
     """The offset, epoch and timestamp of the metadata records that this broker's last backup points refer to."""
     is_encrypted: bool = False
-    """Whether the backup at this URL is encrypted, which cannot be told from an emptied store."""
+    """Whether the backup at this URL is encrypted. This is remembered here because a store that has been emptied no
+    longer shows it."""
 
 
 class KnownStoreFile:
@@ -44,8 +48,10 @@ class KnownStoreFile:
                 self.store = found
 
     async def observe(self, store_id: str, now_ms: int, window_ms: float) -> None:
-        """Records the id of the store now at the URL. If it has changed, the former id is kept until that store is back
-        or `window_ms` has passed.
+        """Records the id of the store that is now at the URL.
+
+        If the id has changed, the former id is remembered too, until the former store is back or `window_ms` has
+        passed.
         """
         known = self.store
         if store_id not in (known.id, known.former_id):

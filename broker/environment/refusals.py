@@ -1,5 +1,5 @@
 """Counts the requests and records that a node has refused or dropped, and decides which refusals keep recurring. The
-table has a size limit. Pure.
+table has a size limit. This module does no I/O.
 
 Refusals with only short pauses between them form a burst. A refusal counts as recurring while one burst continues, as
 with a client that retries, or while bursts keep coming back, as with a crash loop or a scheduled job. It stops counting
@@ -19,7 +19,8 @@ from protocol.extensions.refusals import NAME_CHARACTERS_MAX, Refusal, RefusalKe
 
 ROWS_PER_KIND: Final = 64
 ROWS_PER_OWNER: Final = 16
-"""The maximum number of rows of one kind per user and group, so that one cannot displace all others."""
+"""The maximum number of rows of one kind for each pair of user and group, so that a single client cannot push all other
+rows out of the table."""
 REPETITIONS: Final = 5
 ATTEMPT_S: Final = 2.0
 """Refusals within this time count as one attempt, because a client's attempt can consist of several requests."""
@@ -27,15 +28,14 @@ BURST_MIN_S: Final = 20.0
 BURST_PAUSE_S: Final = 30.0
 OVERDUE_PAUSES: Final = 3
 WORKING_S: Final = 600.0
-"""How long a client counts as working after one of its connections was found to produce or fetch records.
+"""How long a client counts as working after one of its connections was seen producing or fetching records.
 
-A client spreads its metadata lookups over its connections, and they can be five minutes apart.
+The time is long because a client spreads its metadata lookups over its connections, and the lookups can be five minutes
+apart.
 """
 PERIOD_S: Final = 900.0
-"""The unit of time, in seconds, in which `kept_periods` says how long a refusal is remembered.
-
-If `barnabas.lag.stuck.ms` is lower, that is used instead.
-"""
+"""The length of one period, in seconds. A refusal is remembered for a number of periods (`kept_periods`). If
+`barnabas.lag.stuck.ms` is shorter, it is used as the period instead."""
 
 
 class _Rule(NamedTuple):
@@ -127,9 +127,11 @@ class RefusalTable:
         row.size_bytes = max(row.size_bytes, size_bytes)
 
     def _make_room(self, key: RefusalKey, now_s: float) -> bool:
-        """Evicts an idle or optional row if the table has no room for `key`. Returns whether there is room.
+        """Makes room for a new row with `key`, by evicting an idle or low-priority (`is_optional`) row if the table is
+        full. Returns whether there is room.
 
-        Active rows stay. Otherwise a client that cycles through many names would never be seen to repeat one.
+        Other rows are not evicted while they are active. A client that cycles through many names would otherwise keep
+        replacing its own rows, and no refusal would ever be seen to recur.
         """
         rows = self._rows[key.kind]
         rivals = [each for each in rows if each.principal == key.principal and each.group == key.group]

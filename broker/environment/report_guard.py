@@ -1,6 +1,7 @@
 """Keeps a failure in a heartbeat's optional reports from stopping the heartbeat, on the broker and on the controller.
 
-A broker without heartbeats is fenced, whereas a missing report only means that its subject is unknown.
+A broker whose heartbeats stop is fenced. A missing report does much less harm: the controller merely lacks that
+information.
 """
 
 from __future__ import annotations
@@ -23,7 +24,10 @@ class ReportGuard:
 
     @contextmanager
     def optional(self, report: str) -> Iterator[None]:
-        """Logs an exception of the block, at most once a minute for each `report`, instead of raising it."""
+        """A context manager that logs an exception in its block instead of raising it.
+
+        `report` names the report being handled, and each report's errors are logged at most once a minute.
+        """
         try:
             yield
         except Exception:

@@ -15,9 +15,8 @@ FOLLOWED: Final = 64
 """One in this many requests is sampled."""
 _FIRST_WAIT_S: Final = 0.0005
 _GROWTH: Final = 8
-"""The divisor for the polling interval: the next poll comes after an eighth of the elapsed time, which is at least as
-precise as the histogram buckets.
-"""
+"""Determines how often a response is polled to see whether it has been sent. The wait before the next poll is the
+elapsed time divided by this number. That is at least as precise as the histogram buckets."""
 
 
 class TimedConnection(Protocol):
@@ -46,8 +45,10 @@ class ResponseSendTimer:
     def __init__(
         self, sender: TimedConnection, stats: RequestStats, loop: AbstractEventLoop, place: int | None = None
     ) -> None:
-        """Starts timing a response. `place` is its sequence number in the connection's response queue. With None, the
-        response is placed after those already queued; if there are none, it counts as not queued.
+        """Starts timing a response. `place` is its sequence number in the connection's response queue.
+
+        With None, the response is assumed to come after all responses that are queued now. If none are queued, it has
+        no queue time.
         """
         self._sender = sender
         self._stats = stats

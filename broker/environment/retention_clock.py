@@ -1,4 +1,5 @@
-"""The time by which records and offsets expire: the wall clock, unless it has just stepped forward.
+"""The clock that decides when records and offsets expire. It is the wall clock, except that it ignores a sudden jump
+forward for a while.
 
 A wrong clock would expire data within seconds, and correcting the clock would not bring the data back. So after a step,
 this clock keeps following the monotonic clock for an hour. A clock that is already wrong when the node starts looks
@@ -17,9 +18,8 @@ from protocol.extensions.safeguards import Reason
 STEP_MS: Final = 5 * 60_000
 """The largest change of the wall clock that counts as an ordinary correction rather than a step."""
 TRUSTED_AFTER_S: Final = 3600.0
-"""How long retention ignores a forward step of the wall clock. Waking from sleep causes a real step, so it must be
-accepted eventually.
-"""
+"""How long retention ignores a jump forward of the wall clock. The jump must be accepted eventually, because it may be
+real, as when a machine wakes from sleep."""
 
 
 class RetentionClock(SteadyClock):

@@ -1,5 +1,6 @@
-"""Keeps the node's active data safeguards for the log, the metric and `doctor`.
+"""Keeps the node's list of active data safeguards, for the log, the metrics and `barnabas doctor`.
 
+A safeguard is a condition in which the node holds back an action in order to protect data.
 `protocol/extensions/safeguards.py` defines them.
 """
 
@@ -18,9 +19,8 @@ logger = logging.getLogger(__name__)
 LISTED_PER_REASON: Final = 3
 DETAIL_CHARACTERS_MAX: Final = 360
 SHORT_DETAIL_CHARACTERS_MAX: Final = 100
-"""The length to which texts are cut if the list would otherwise be too long. A character takes up to six bytes in
-JSON.
-"""
+"""The length to which the safeguards' descriptions are shortened if their list would otherwise be too long. A character
+takes up to six bytes in JSON."""
 STRING_BYTES_MAX: Final = 2**15 - 1
 
 
@@ -47,8 +47,11 @@ class Safeguards:
     def replace(
         self, reason: Reason, details: Mapping[str, str], blockages: Mapping[str, Blockage] | None = None
     ) -> None:
-        """Replaces all active safeguards of one reason with `details`, by subject. Subjects with a blockage are listed
-        first.
+        """Replaces all active safeguards that have this `reason`. `details` maps the subject of each safeguard, such as
+        a partition, to its description.
+
+        `blockages` has further data for the subjects whose readers or writers are blocked by lost offsets. Those
+        subjects are listed first.
         """
         for subject in [each for each in self._active[reason] if each not in details]:
             self.update(reason, subject, None)

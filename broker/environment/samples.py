@@ -18,7 +18,7 @@ class _Sample:
 
 
 class WindowedSum:
-    """The sum over the last `samples` windows of the length `window`."""
+    """A sum over a sliding time span. The span consists of `samples` windows, each of length `window`."""
 
     __slots__ = ("_samples", "_samples_max", "_span", "_window", "total")
 
@@ -44,7 +44,7 @@ class WindowedSum:
         self.total += value
 
     def expire(self, now: float) -> None:
-        """Drops the samples that have received no value for the length of all windows together."""
+        """Drops the samples whose last value is older than the whole sliding time span."""
         samples = self._samples
         while samples and now - samples[0].last >= self._span:
             self.total -= samples.popleft().sum

@@ -1,8 +1,9 @@
 """A wall clock that ignores short-lived steps, for retention and for the times of backup points.
 
 When the system's wall clock steps, this clock ignores the step and keeps advancing with the monotonic clock. It accepts
-the new time after a wait, which is as long as the old time had been in use, within a lower and an upper limit. A step
-that looks like a correction, such as a step back to the previous time, is accepted after the shortest wait.
+the new time after a wait. The longer the old time had been in use, the longer the wait, between a lower and an upper
+limit. A step that looks like a correction, such as a step back to the previous time, is accepted after the shortest
+wait.
 """
 
 from __future__ import annotations
@@ -11,9 +12,8 @@ from broker.environment.environment import Clock
 
 
 class SteadyClock:
-    """A `Clock` whose wall time follows a step of more than `step_ms` only after the step has lasted a while. It
-    notices steps only when it is read.
-    """
+    """A `Clock` that ignores a jump of the wall clock by more than `step_ms`, until the new time has persisted for a
+    while. It notices jumps only when it is read."""
 
     def __init__(self, clock: Clock, step_ms: int, shortest_wait_s: float, longest_wait_s: float) -> None:
         self._clock = clock
@@ -22,21 +22,25 @@ class SteadyClock:
         self._longest_wait_s = longest_wait_s
         self._trusted_s = self._stepped_s = clock.monotonic()
         self._trusted_ms = self._former_ms = self._latest_ms = clock.wall_ms() - int(self._trusted_s * 1000)
-        """The offset of the wall clock from the monotonic clock: the one in use, the one before the last accepted step,
-        and the last one read.
-        """
+        """Three values of the wall clock's offset from the monotonic clock. `_trusted_ms` is the offset in use,
+        `_former_ms` the one before the last accepted jump, and `_latest_ms` the one at the last reading."""
         self._is_doubted = False
         self.jumps = 0
         """The number of wall clock steps that this clock has accepted."""
 
     @property
     def ignored_ms(self) -> int:
-        """How far the wall clock was ahead of this one at the last reading."""
+        """How far the system's wall clock was ahead of this clock at the last reading.
+
+        It is 0 unless a jump is being ignored.
+        """
         return self._latest_ms - self._trusted_ms
 
     def doubt(self) -> None:
-        """Makes this clock accept its next step after the shortest wait. Call it when another clock was found to be
-        ahead, so that the step is probably a correction.
+        """Makes this clock accept the next jump of the wall clock after only the shortest wait.
+
+        Call it when another clock was found to be ahead of this one, because the next jump is then probably a
+        correction.
         """
         self._is_doubted = True
 

@@ -58,8 +58,10 @@ class Lane(enum.Enum):
 
 
 CONCURRENCY: Final = {Lane.READ: 64, Lane.COPY: 2, Lane.BACKUP: 2, Lane.CONTROL: 4, Lane.BACKUP_CONTROL: 4}
-"""The maximum number of concurrent jobs in each lane. An upload buffers up to three parts, and a read one chunk. These
-limits bound the memory of the I/O process. remote.log.reader.threads limits the reads further.
+"""The maximum number of concurrent object store jobs of each kind.
+
+These limits bound the memory of the I/O process: an upload buffers up to three parts, and a read buffers one chunk.
+remote.log.reader.threads limits the reads further.
 """
 
 

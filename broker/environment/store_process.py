@@ -74,7 +74,10 @@ class _JobRunner:
         self._lanes[lane].submit(self._run, job_id, location, job)
 
     def cancel(self, job_id: int) -> None:
-        """Makes the job fail at its next use of a file. A thread cannot be interrupted."""
+        """Cancels a job, by making its next use of a file fail.
+
+        The job cannot be stopped directly, because a thread cannot be interrupted.
+        """
         with self._files_lock:
             for file in self._files.get(job_id, ()):
                 file.revoke()

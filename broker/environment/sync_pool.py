@@ -44,7 +44,10 @@ class SyncPool(Generic[T]):
         self._owners[token] = owner
 
     def oldest_s(self) -> float:
-        """Returns for how long the oldest running sync has run, without its wait for a thread."""
+        """Returns the duration so far of the longest-running sync, in seconds.
+
+        Time that it spent waiting for a free thread is not counted.
+        """
         return _native.oldest_sync_s(self._pool)
 
     @property

@@ -41,8 +41,9 @@ def slices(items: Sequence[T], size: int) -> Iterator[Sequence[T]]:
 
 
 def portions(items: Iterable[T], size: int) -> Iterator[list[T]]:
-    """Yields lists of up to `size` items from any iterable, without first building one list of all, which would take
-    too long for 50,000 items.
+    """Yields the items of any iterable in lists of up to `size`.
+
+    It never builds one list of all items, which would block the event loop too long for 50,000 items.
     """
     left = iter(items)
     while some := list(islice(left, size)):
@@ -71,8 +72,10 @@ def is_slice_used_up(clock: Clock) -> bool:
 
 
 def run_until(steps: Iterator[None], clock: Clock, end_s: float) -> bool:
-    """Runs a generator, which yields wherever it can be interrupted, until it ends or `end_s`. Returns whether it
-    ended."""
+    """Runs a generator until it finishes or the monotonic clock reaches `end_s`. Returns whether it finished.
+
+    The generator must yield wherever it can be interrupted.
+    """
     for number, _ in enumerate(steps, 1):
         if number % STEPS_BETWEEN_CLOCK_READS == 0 and clock.monotonic() >= end_s:
             return False

@@ -2,8 +2,8 @@
 
 Waiters with the same duration expire in the order of their arrival, so a dictionary keeps them sorted.
 
-A waiter that expires alone wakes the process and finds the CPU's caches cold, which takes more CPU time than the work
-itself. So timeouts that often do expire, such as those of long polls, can be delayed a little, to expire in groups.
+A timeout that expires alone has to wake the process, with cold CPU caches. That takes more CPU time than handling the
+timeout. So timeouts that often do expire, such as those of long polls, can be delayed a little, to expire in groups.
 """
 
 from __future__ import annotations
@@ -13,15 +13,18 @@ from itertools import islice, takewhile
 from typing import Final, Protocol, TypeAlias
 
 CHECK_INTERVAL_S: Final = 1.0
-"""The longest time between checks of a timeout queue. Clients choose the durations, so an empty queue must be dropped
-without waiting for its full duration.
+"""The longest time between two checks of a timeout queue.
+
+Clients choose the durations, and each duration has its own queue. The checks drop a queue soon after it becomes empty,
+even if its duration is very long.
 """
 RESOLUTION_S: Final = 0.0005
 """How early a timeout may expire, because uvloop rounds timers to milliseconds."""
 DELAY_SHARE_MAX: Final = 0.1
 """The maximum delay of a timeout, as a fraction of its duration."""
 GROUP_SIZE_MAX: Final = 32
-"""The most timeouts that are delayed to expire together. More would save little, and hold up other requests."""
+"""The maximum number of timeouts that are delayed so that they expire together. A larger group would save little more
+CPU time, and handling it would delay other requests."""
 
 
 class Expiring(Protocol):

@@ -1,6 +1,6 @@
-"""Measures the lag of groups in time. Start with `monitor.py`.
+"""Measures the lag of groups as a time: how long the oldest unread record has waited. Start with `monitor.py`.
 
 A group's coordinator samples the committed offsets and the ends of the partitions on its monotonic clock. Producers
-choose record timestamps freely, so those are never used. Produce, fetch and commit requests do no work for it. The
-samples are only in memory, so a new coordinator reports lower bounds.
+choose record timestamps freely, so those are never used. The measurement adds no work to produce, fetch and commit
+requests. The samples are only in memory, so a new coordinator reports lower bounds.
 """

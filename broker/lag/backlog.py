@@ -1,9 +1,12 @@
 """Decides whether the records of one group in one topic have waited too long. A pure state machine.
 
-A group is watched once it has consumed steadily, which batch jobs and tests never do, or if it has its own limit. It
-need not have members, because a crashed consumer leaves none. A partition counts as stalled until its committed offset
-moves, no unread record is left, or the member that reads it reduces its total backlog to a new low. A member that
-reduces its backlog like this is not reported as too slow either.
+A group is *watched*, which means that its backlog is reported, if it has its own lag limit or has consumed steadily for
+some time. Batch jobs and tests never consume steadily. A watched group need not have members, because a crashed
+consumer leaves none.
+
+A stalled partition stays stalled until one of three things happens: its committed offset moves, no unread record is
+left, or the member that reads it reduces its total backlog to a new low. A member that reaches such a new low is also
+not reported as too slow.
 """
 
 from __future__ import annotations
@@ -46,9 +49,10 @@ class BacklogTracker:
         self._is_limit_raised = False
 
     def note_subscriptions(self, has_own_members: bool, thresholds: Thresholds, now_s: float) -> None:
-        """Records whether only some of the group's members subscribe to the topic.
+        """Records whether only some of the group's members subscribe to the topic (`has_own_members`).
 
-        Subscriptions also differ during a deployment that drops the topic, so only a lasting change counts.
+        The stored value changes only after the new one has lasted a while. Subscriptions also differ briefly during a
+        rolling deployment that drops the topic.
         """
         is_change = has_own_members != self.state.has_own_members
         self._subscriptions_changed_s = min(self._subscriptions_changed_s, now_s) if is_change else math.inf
@@ -59,9 +63,10 @@ class BacklogTracker:
     def update(
         self, positions: Mapping[int, Position], policy: GroupPolicy, thresholds: Thresholds, now_s: float, now_ms: int
     ) -> Verdict | None:
-        """Evaluates the topic's partitions after a sample, and returns the verdict on the worst one, if any.
+        """Checks the group's partitions of this topic after a sample. Returns the worst problem found, such as a
+        stalled partition, or None.
 
-        `thresholds` are the cluster's, not the group's.
+        `thresholds` must be the cluster-wide ones. The group's own limit is in `policy`.
         """
         is_steady = self.state.is_steady or self._count_activity(positions.values(), thresholds, now_s)
         self._is_limit_raised |= policy.limit_s > self._limit_s
@@ -82,9 +87,10 @@ class BacklogTracker:
         return max(verdicts, key=lambda each: (RANKS[each.kind], each.waited_s), default=None)
 
     def _count_activity(self, positions: Collection[Position], thresholds: Thresholds, now_s: float) -> bool:
-        """Adds up how long the group has consumed without a long pause, and returns whether it now counts as steady.
+        """Adds up how long the group has been consuming without a long pause. Returns whether that is long enough to
+        treat it as a continuously running consumer.
 
-        Working off a backlog does not count, because batch jobs do that.
+        Time spent working off a backlog does not count, because batch jobs do that too.
         """
         if any(each.has_members or each.commit_s > self._active_s for each in positions):
             pause_s = now_s - self._active_s

@@ -21,7 +21,10 @@ MARKERS_MAX: Final = 10
 They are reported anyway if a real record was found among them.
 """
 JUMP_STEPS: Final = 2
-"""A commit counts as skipping deleted offsets if their number exceeds this multiple of the previous commit's advance.
+"""The factor that decides whether a commit has jumped over deleted records instead of processing them.
+
+It has jumped if the number of deleted offsets that it passes is more than this factor times the advance of the previous
+commit.
 """
 
 
@@ -35,7 +38,8 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
     """The number of deleted offsets that a commit has skipped, and that are not yet reported."""
     is_lost_certain: bool = False
     pending: int = 0
-    """The number of deleted offsets that the group may have fetched, and may still commit."""
+    """The number of deleted offsets that the group has not committed. They are not counted as lost yet, because the
+    group may have fetched them before the deletion."""
     has_record: bool = False
     """Whether a real record, not just transaction markers, is known to be among the deleted offsets in `pending`."""
     has_record_without_members: bool = False
@@ -47,7 +51,8 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
     """
     pending_to: int = 0
     settled_to: int = 0
-    """The offsets before this one are reported, or were deleted while the group was not watched."""
+    """The offset below which deletions need no more attention: they were already reported, or happened while the group
+    was not monitored."""
     step: int = 0
     """How far the last commit advanced the offset. It is 0 if that commit brought the group to the end of the log."""
 
@@ -79,7 +84,10 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
             self.has_record_without_members |= is_readable and not has_members
 
     def skip_to(self, start: int) -> None:
-        """Ignores deletions up to `start`, for example while the group is not watched. Pending offsets stay pending."""
+        """Ignores the deletion of records below `start`, for example while the group is not monitored.
+
+        Offsets that are already counted in `pending` stay there.
+        """
         self.is_confirmed = self.pending > 0
         self.settled_to = self.pending_to = max(start, self.pending_to)
 
@@ -88,7 +96,7 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
         self._settle(self.pending_to)
 
     def take(self, *, is_commit_overdue: bool, had_members: bool) -> Loss:
-        """Returns the offsets that were lost since the last call."""
+        """Returns how many offsets were deleted unread since the last call, and whether that loss is certain."""
         lost, self.lost = self.lost, 0
         is_certain = lost > 0 and self.is_lost_certain
         if is_commit_overdue and self.is_confirmed and (self.has_record or self.pending > MARKERS_MAX):

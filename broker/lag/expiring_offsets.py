@@ -1,4 +1,5 @@
-"""Detects when the offsets of a stalled group expire, which would otherwise look as if the stall were resolved.
+"""Detects when the committed offsets of a stalled group expire. Without this check, the group's lag would disappear,
+and the stall would look resolved.
 
 A tombstone does not say whether an offset expired or was deleted. So an offset that disappears before its expiry time
 counts as deleted, and one that disappears later counts as expired.
@@ -32,7 +33,8 @@ class ExpiringOffsets:
     def note_stalls(self, stalled: Collection[Key], list_positions: Callable[[], Mapping[Key, Position]]) -> None:
         """Records when the offsets of stalled partitions will expire.
 
-        Offsets already gone are kept for `take_expired`.
+        The entries of offsets that have disappeared since the last call are kept, so that `take_expired` can report
+        them.
         """
         self._due_ms = {key: due_ms for key, due_ms in self._due_ms.items() if self._is_gone(key)}
         positions = list_positions() if stalled or self._due_ms else {}

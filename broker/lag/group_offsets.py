@@ -84,7 +84,10 @@ def read_assignments(shard: GroupShard, group_id: str, image: MetadataImage) -> 
 
 
 def _decode_assignment(data: bytes) -> list[TopicPartition]:
-    """Decodes a classic member's assignment. Returns no partitions for invalid bytes, or empty ones in a rebalance."""
+    """Decodes a classic member's assignment.
+
+    Returns an empty list if the bytes are invalid, or are empty as during a rebalance.
+    """
     try:
         assignment, _ = decode_versioned(ConsumerProtocolAssignment, data, allow_newer=True)
     except DecodeError:
@@ -112,8 +115,8 @@ def find_expected(
 ) -> Iterator[tuple[TopicKey, dict[int, int]]]:
     """Yields the partitions in which a group is expected to commit, each with `NO_COMMIT` as its offset.
 
-    These are the partitions of its subscribed topics, plus the previously expected ones in `earlier`. Those are
-    included because the subscriptions disappear if the members crash.
+    These are the partitions of the group's subscribed topics, plus those in `earlier`, which were expected at a
+    previous sample. `earlier` is needed because the subscriptions disappear if the members crash.
     """
     topics = image.topics.by_name
     for name in sorted(_read_subscriptions(shard, group_id)):

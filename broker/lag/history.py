@@ -1,4 +1,4 @@
-"""Remembers when a partition's end reached each offset, in bounded memory. Pure."""
+"""Remembers when a partition's end reached each offset, in bounded memory. Does no I/O."""
 
 from __future__ import annotations
 
@@ -14,8 +14,10 @@ NO_WAIT: Final = Age(0.0)
 
 
 class EndOffsetHistory:
-    """The times at which a partition's end offsets were first seen. This gives how long a record has waited to be read.
-    Dropping samples can make that result too short, but never too long.
+    """The times at which a partition's end offsets were first seen. They tell how long a record has been waiting to be
+    read.
+
+    Samples are thinned out to save memory. That can make a measured wait too short, but never too long.
     """
 
     __slots__ = ("_ends", "_known_from", "_times", "failures", "start", "unstable")
@@ -24,7 +26,8 @@ class EndOffsetHistory:
         self._ends = array("q")
         self._times = array("d")
         self._known_from = 0
-        """The offset below which records may be older than the first sample suggests."""
+        """The offset from which the samples give a record's real age. Records below it were written before the first
+        sample, so their measured age is only a lower bound."""
         self.start = 0
         """The log start offset."""
         self.failures = 0
@@ -37,12 +40,14 @@ class EndOffsetHistory:
 
     @property
     def end(self) -> int | None:
-        """The last stable offset; None without a current sample."""
+        """The partition's last stable offset at the latest sample; None if there is no current sample."""
         return self._ends[-1] if self._ends and not self.failures else None
 
     def sample(self, end: int, high_watermark: int, lowest_commit: int, now_s: float) -> bool:
-        """Adds a sample of the partition. Returns whether any group was behind the partition's end, in which case the
-        caller must also update `start`, the log start offset.
+        """Adds a sample of the partition. `end` is its last stable offset, and `lowest_commit` the lowest offset that
+        any group has committed in it.
+
+        Returns True if some group has unread records. The caller must then also update `start`, the log start offset.
         """
         is_caught_up = len(self._ends) == 1 and high_watermark == end == self._ends[0] <= lowest_commit
         if is_caught_up and not self.failures and self.unstable is None:
@@ -68,7 +73,7 @@ class EndOffsetHistory:
     def add_high_watermark(self, offset: int, now_s: float) -> None:
         """Adds a sample of the high watermark.
 
-        Call it after `add`, with an offset that was read before the end offset.
+        Call it after `add`. `offset` must have been read before the end offset that was passed to `add`.
         """
         if offset <= self._ends[-1]:
             self.unstable = None

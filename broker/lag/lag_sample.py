@@ -1,4 +1,4 @@
-"""The lag of a whole group at its last sample, for the time series. Pure."""
+"""The lag of a whole group at its last sample, for the time series. Does no I/O."""
 
 from __future__ import annotations
 

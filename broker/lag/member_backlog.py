@@ -1,4 +1,4 @@
-"""Decides whether one member of a group is reducing its total backlog. Pure.
+"""Decides whether one member of a group is reducing its total backlog. Does no I/O.
 
 A client library passes fetched records to its application one partition at a time. While a member works through old
 records, one of its partitions can therefore wait longer than the lag limit although the member works at full speed.
@@ -6,8 +6,8 @@ records, one of its partitions can therefore wait longer than the lag limit alth
 The state is kept per partition, in `Position`, so it survives rebalances and restarts of the application.
 
 A commit counts as progress only if its records had waited at least half the lag limit. Otherwise a healthy partition
-could hide a stuck one. Deleted records do not count, and neither do rare commits of a partition that keeps up.
-Consumers that assign partitions themselves are judged together.
+could hide a stuck one. Two other things are not progress either: the deletion of records, and the rare commits of a
+partition that keeps up. Consumers that use `assign()` cannot be told apart, so they are treated as one member.
 """
 
 from __future__ import annotations
@@ -28,9 +28,11 @@ def has_old_records(position: Position, limit_s: float) -> bool:
 def track_commits(positions: Collection[Position]) -> bool:
     """Updates each partition's `above_commit` after a sample. Returns whether the member's backlog has shrunk.
 
-    It has shrunk if a new commit left less backlog than the previous commit did. Comparing with the lowest backlog
-    alone is not enough. That low is reset at each sample until records have waited for the lag limit, so even a member
-    that is too slow reaches a new low with each commit, if it commits rarely.
+    The backlog has shrunk if a new commit left less of it than the previous commit did.
+
+    Checking for a new lowest backlog would not be enough. The lowest value is reset at every sample until records have
+    waited for the lag limit. So a member that commits rarely would reach a new low with each commit, even if it is too
+    slow.
     """
     total = sum(each.above_commit + each.growth for each in positions)
     has_moved = any(each.last_move for each in positions)
@@ -61,9 +63,9 @@ def note_progress(positions: Collection[Position], limit_s: float, now_s: float)
 
 
 def _works_off_backlog(position: Position, limit_s: float) -> bool:
-    """Whether a partition whose offset has moved is reducing a real backlog.
+    """Whether a partition's latest commit shows the consumer working off a real backlog.
 
-    This is False if the consumer keeps up but commits rarely, although its uncommitted records then look old too.
+    This is False for a consumer that keeps up but commits rarely, even though its uncommitted records look old too.
     """
     earlier_wait = position.last_move.earlier_wait if position.last_move else None
     is_age_known = earlier_wait is not None and not earlier_wait.is_lower_bound
@@ -72,7 +74,11 @@ def _works_off_backlog(position: Position, limit_s: float) -> bool:
 
 
 def _begins_again(positions: Collection[Position], moved: list[Position], limit_s: float, now_s: float) -> bool:
-    """Whether to reset a member's lowest backlog, because it dates from before a bulk import or a long pause."""
+    """Whether to forget the lowest backlog that a member has reached, because comparing with it no longer makes sense.
+
+    That is the case while no record has waited for the lag limit, and when the member resumes after a long pause or a
+    bulk import.
+    """
     if all(each.longest_wait_s < limit_s for each in positions):
         return True
     pause_s = min(each.last_move.pause_s if each.last_move else now_s - each.moved_s for each in positions)

@@ -52,7 +52,8 @@ if TYPE_CHECKING:
 PARTITIONS_AT_ONCE: Final = 500
 LOCAL_PARTITIONS_AT_ONCE: Final = 32
 SEARCHES_MAX: Final = 200
-"""The most searches for a readable record in one sample. The remaining ones happen in later samples."""
+"""The maximum number of partitions whose logs are searched for the next readable record in one sample. Other partitions
+wait for a later sample."""
 UNUSED_GROUP_INTERVALS: Final = 6
 """Groups without members or recent commits are read only once in this many samples, as there can be thousands."""
 OVERDUE_S: Final = 30.0
@@ -91,9 +92,10 @@ class LagMonitor:
         self._sampled_shards: set[int] = set()
         self._sampled_s = -math.inf
         self._lowest: TopicOffsets = {}
-        """The lowest committed offset of each partition at the last sample.
+        """For each partition, the lowest offset that any group had committed at the last sample.
 
-        It is carried over in samples that skip the unused groups, so that their offsets still count.
+        Most samples skip idle groups. Those samples start from this value instead of from scratch, so that the offsets
+        of the skipped groups still count.
         """
 
     def close(self) -> None:
@@ -172,11 +174,17 @@ class LagMonitor:
         group.offsets = offsets
 
     async def _read_queue(self, group: SampledGroup) -> None:
-        """Reads a share group's offsets into `group.offsets`. If that fails, the group keeps its last verdict."""
+        """Reads a share group's offsets into `group.offsets`.
+
+        If that fails, the group's backlog status stays as it was.
+        """
         group.offsets = await read_queue(self._groups, group.shard, group.id, self._image())
 
     def _find_partitions(self, groups: list[SampledGroup], lowest: TopicOffsets) -> Iterator[None]:
-        """Fills in the lowest committed offset of each partition."""
+        """Fills `lowest` with the lowest offset that any of the groups has committed in each partition.
+
+        Yields to allow time slicing.
+        """
         for group in groups:
             for key, offsets in (group.offsets or {}).items():
                 positions, found = group.topics.get(key, {}), lowest.setdefault(key, {})
@@ -272,7 +280,7 @@ class LagMonitor:
     # Reporting.
 
     def has_sampled(self, shards: Iterable[int] = ()) -> bool:
-        """Whether a current sample exists, and covers these shards."""
+        """Whether the last sample is recent enough to use, and included these partitions of `__consumer_offsets`."""
         is_current = self._clock.monotonic() - self._sampled_s <= self._thresholds().interval_s + OVERDUE_S
         return is_current and self._sampled_shards.issuperset(shards)
 

@@ -1,4 +1,4 @@
-"""The progress of one group in one partition, and the summary of a group. Pure."""
+"""The progress of one group in one partition, and the summary of a group. Does no I/O."""
 
 from __future__ import annotations
 
@@ -41,12 +41,13 @@ class Position(msgspec.Struct, eq=False, gc=False):
     history: EndOffsetHistory
     committed: int
     moved_s: float
-    """When `committed` was first seen."""
+    """When the current value of `committed` was first seen."""
     has_moved: bool = False
     commit_s: float = -math.inf
-    """When the last commit was seen, even if it has repeated the offset."""
+    """When the last commit was seen, even if it committed the same offset again."""
     commit_id: int | None = None
-    """The position of the last commit in the coordinator's log, which tells repeated commits apart."""
+    """The offset of the last commit's record in `__consumer_offsets`. It reveals a new commit even if the committed
+    offset is unchanged."""
     had_members: bool = False
     has_members: bool = False
     """Whether members subscribe to the topic."""
@@ -56,21 +57,25 @@ class Position(msgspec.Struct, eq=False, gc=False):
     If not, `committed` holds the partition's end offset from when the group was first seen.
     """
     is_watched: bool = False
-    """Whether the group is expected to read, even without members."""
+    """Whether the group is expected to keep reading this partition, so that its backlog is reported even while it has
+    no members."""
     idle_s: float = 0.0
-    """How long a record has waited since the committed offset last moved, counting only time with a leader."""
+    """How long records have been waiting since the committed offset last moved. Time in which the partition had no
+    leader is not counted."""
     stalled_s: float = 0.0
     """The part of `idle_s` during which the group had members."""
     last_stall_s: float = 0.0
-    """The value of `stalled_s` before the last move, which shows how rarely the group commits."""
+    """The value that `stalled_s` had just before the committed offset last moved. It shows how rarely the group
+    commits."""
     wait_after_move: Age | None = None
     trend_s: float = -math.inf
     lag_trend: LagTrend | None = None
     trend: Progress = Progress.UNKNOWN
     skipped_to: int = 0
-    """The offset that a search has reached. There is no readable record between the committed offset and this one."""
+    """How far the search for the next readable record has got. Between the committed offset and this offset there are
+    only transaction markers, aborted records and gaps."""
     is_readable: bool = False
-    """Whether the last search has found a record."""
+    """Whether the last search of the log found an unread record that a consumer would receive."""
     searched_s: float = -math.inf
     failed_searches: int = 0
     deleted: DeletedRecords = msgspec.field(default_factory=DeletedRecords)
@@ -80,29 +85,30 @@ class Position(msgspec.Struct, eq=False, gc=False):
     earlier_start: int = 0
     """The log start offset from two samples ago.
 
-    Unlike `sampled_start`, it is certain to have been read before `committed` was.
+    It was certainly read before `committed`, which is not guaranteed for `sampled_start`.
     """
     sampled_end: int | None = None
     sampled_wait_s: float = 0.0
     idle_inputs: tuple[object, ...] | None = None
-    """The inputs of the last sample, if nothing is left to read or report. A sample with equal inputs is skipped."""
+    """The input values of the last sample, kept only if the group had nothing left to read and there was nothing to
+    report. If the next sample has the same inputs, it is skipped."""
 
     # What the last sample has found, for `member_backlog.py`.
     last_move: Move | None = None
     growth: int = 0
     """The change of the lag in the last sample: new offsets minus committed ones. Deleted offsets do not count."""
     longest_wait_s: float = 0.0
-    """The wait of the oldest unread record in the last sample, before or after the commit, whichever is longer."""
+    """How long the oldest unread record had waited at the last sample. If the group had just committed, this is the
+    longer of the waits before and after that commit."""
 
     # What that module concludes.
     above_low: int = 0
-    """How much this partition's lag has grown since its member's total backlog was lowest."""
+    """How much this partition's lag has grown since the total backlog of the member that reads it was at its lowest."""
     above_commit: int = 0
     """How much this partition's lag has grown since its member's last commit."""
     shrunk_s: float = -math.inf
-    """The last time that the member's total backlog fell below both its previous low and its size at the previous
-    commit.
-    """
+    """When the member that reads this partition last reduced its total backlog. That counts only if the backlog reached
+    a new low, and was also smaller than at the member's previous commit."""
     new_low_s: float = -math.inf
     is_member_catching_up: bool = False
     """Whether the member that reads this partition is reducing its total backlog.
@@ -136,12 +142,15 @@ class Position(msgspec.Struct, eq=False, gc=False):
     def is_unused(self, now_s: float, thresholds: Thresholds) -> bool:
         """Whether nobody seems to read this partition.
 
-        Commits count too, as consumers using assign() are not members.
+        Recent commits count as a sign of a reader, because consumers that use `assign()` are not members of the group.
         """
         return not self.is_expected_to_read and now_s - max(self.moved_s, self.commit_s) > thresholds.stuck_s
 
     def note_commit(self, commit_id: int, now_s: float) -> None:
-        """Records the time of a new commit. The first commit seen gets no time, because its age is unknown."""
+        """Records the time of a commit, if `commit_id` differs from the last one seen.
+
+        No time is recorded for the first commit seen, because it may be arbitrarily old.
+        """
         if self.commit_id not in (None, commit_id):
             self.commit_s = now_s
         self.commit_id = commit_id
@@ -219,7 +228,11 @@ class Position(msgspec.Struct, eq=False, gc=False):
             self.trend_s = now_s
 
     def _limit_stall(self, stalled_s: float, waited_s: float) -> float:
-        """Caps a stall's duration at the wait of the oldest unread record, unless retention deletes unread records."""
+        """Returns `stalled_s`, capped at `waited_s`, the time that the oldest unread record has waited.
+
+        There is no cap while retention is deleting unread records, because the oldest remaining record is then newer
+        than the stall.
+        """
         loses_records = self.committed < self.history.start and (self.is_readable or not self.skipped_to)
         return stalled_s if waited_s and loses_records else min(stalled_s, waited_s)
 
@@ -235,13 +248,19 @@ class Position(msgspec.Struct, eq=False, gc=False):
         self.wait_after_move = self.history.measure_wait(self.next_offset, now_s)
 
     def take_lost(self, limit_s: float, *, is_reported: bool = False) -> Loss:
-        """Returns the offsets that were deleted unread since the last call. Call it after `sample`."""
+        """Returns how many offsets were deleted unread since the last call, and whether that loss is certain.
+
+        Call it after `sample`.
+        """
         has_lost_members = self.had_members and not self.has_members  # Nobody is left who could have fetched them.
         is_overdue = is_reported or has_lost_members or self.uncommitted_s >= limit_s
         return self.deleted.take(is_commit_overdue=is_overdue, had_members=self.had_members)
 
     def needs_search(self, now_s: float, thresholds: Thresholds) -> bool:
-        """Whether to look for a readable record. That costs a read, so it is done only where it matters."""
+        """Whether to search the log for the next record that a consumer would receive.
+
+        A search reads the log, so it is done only if its result could change what is reported.
+        """
         end = self.history.end
         if end is None or self.next_offset >= end:
             return False
@@ -265,7 +284,10 @@ class Position(msgspec.Struct, eq=False, gc=False):
             self.skipped_to, self.is_readable = result
 
     def measure_wait(self, now_s: float) -> Age | None:
-        """Returns the wait of the oldest unread record, which may be behind an open transaction."""
+        """Returns how long the oldest unread record has waited.
+
+        Records that an open transaction keeps from being read count too.
+        """
         history = self.history
         if history.unstable is not None and self.is_blocked:
             # It may be older only if it was already open when the group was first sampled.

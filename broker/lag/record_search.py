@@ -21,7 +21,10 @@ from protocol.schema import UnsupportedVersionError
 
 TIMEOUT_S: Final = 5.0
 READ_BYTES: Final = (1024, *[128 * 1024] * 32)
-"""The sizes of one search's successive reads. The first usually decides, and a later search continues a long one."""
+"""The sizes in bytes of the successive reads in one search.
+
+The first, small read usually finds a record. If all reads find none, a later search continues where this one stopped.
+"""
 
 
 class RecordSearch:

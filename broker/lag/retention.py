@@ -15,7 +15,10 @@ if TYPE_CHECKING:
 
 
 class RetentionUsage:
-    """Measures how much of their retention unread records have used. It caches settings, so use it for one report."""
+    """Measures how close unread records are to deletion, as a fraction of their topic's retention limit.
+
+    It caches topic settings, so create a new instance for each report.
+    """
 
     def __init__(self, replicas: ReplicaManager, layers: ConfigLayers, image: MetadataImage) -> None:
         self._replicas = replicas

@@ -139,7 +139,10 @@ class SampledGroup:
         ]
 
     def judge(self, stored: WatchedGroup, thresholds: Thresholds, clock: Clock) -> WatchedGroup:
-        """Decides whether the group has a backlog, stores that in `backlog`, and returns the state to persist."""
+        """Decides whether the group has a backlog to report, and stores the result in `self.backlog`.
+
+        Returns the part of the group's state that must survive a restart.
+        """
         now_s = clock.monotonic()
         trackers = {}
         states = {}

@@ -1,4 +1,4 @@
-"""Decides whether the lag of a group in one partition shrinks. Pure.
+"""Decides whether the lag of a group in one partition shrinks. Does no I/O.
 
 Records often come in bursts. The lag then falls between bursts even if the group is too slow, and rises with each burst
 even if the group is catching up. So the peaks of the lag are compared.
@@ -13,14 +13,15 @@ import msgspec
 from protocol.extensions.group_lag import Progress
 
 OVERDUE_FACTOR: Final = 1.5
-"""The next peak or low of the lag is no longer expected after this multiple of its usual interval."""
+"""How late the next peak or low of the lag may be, as a multiple of the usual interval. After that, the lag is
+considered to have stopped growing or shrinking."""
 
 
 class LagTrend(msgspec.Struct, eq=False, gc=False):
     peak: int
     peak_s: float
     low: int
-    """The smallest lag since the peak."""
+    """The smallest lag since the last peak of the lag."""
     low_s: float
     longest_interval_s: float = 0.0
     repeated_interval_s: float = 0.0

@@ -37,7 +37,8 @@ class WatchedGroupStore:
         self._saved: WatchedShards = {}
         self._has_failed = False
         self._copies: dict[int, tuple[int, WatchedShards]] = {}
-        """For each other broker, its epoch and the last copy of the state that it has confirmed."""
+        """For each other broker, by id: its broker epoch, and the last state of the groups that it has confirmed
+        receiving."""
         self.is_loaded = False
 
     def find(self, shard: int) -> Mapping[str, WatchedGroup]:
@@ -54,7 +55,8 @@ class WatchedGroupStore:
     def receive(self, shards: WatchedShards, own: Collection[int]) -> None:
         """Stores the state that another broker has sent.
 
-        For a shard in `own`, it only adds missing groups, such as those that became steady while this broker was down.
+        `own` lists the shards that this broker coordinates. For those, the local state wins, and only groups that are
+        missing locally are added. Such groups may have been recorded while this broker was down.
         """
         for shard, groups in shards.items():
             self._replace(shard, groups | self._shards.get(shard, {}) if shard in own else groups)

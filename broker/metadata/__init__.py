@@ -2,7 +2,7 @@
 
     committed batch -> loader.py -> delta.py -> image.py -> publishers, in one fixed order (publishers.py)
 
-Every node keeps the same image. The controller decides on a speculative image: the committed one and everything that it
-has appended. A snapshot is one more delta, which also removes everything that it does not contain. A single node runs
-the same code with a quorum of one.
+Every node keeps the same image. The active controller bases its decisions on a speculative image, which also includes
+the records that it has appended but that are not committed yet. A snapshot is applied as a delta too, one that also
+removes everything that the snapshot does not contain. A single node runs the same code with a quorum of one.
 """

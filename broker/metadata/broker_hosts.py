@@ -1,4 +1,4 @@
-"""The hosts of registered brokers, from which `common/machines.py` finds their machines."""
+"""Lists the host names of registered brokers. `common/machines.py` uses them to tell which brokers share a machine."""
 
 from __future__ import annotations
 
@@ -10,7 +10,8 @@ from broker.metadata.registrations import BrokerRegistration
 def list_hosts(brokers: Iterable[BrokerRegistration], listener_name: str) -> dict[int, str]:
     """Returns each broker's host on the inter-broker listener, by broker id.
 
-    A dedicated controller may not know that listener's name. The hosts of all listeners are then joined instead.
+    A dedicated controller may not know that listener's name. A broker's value is then the hosts of all its listeners,
+    separated by commas.
     """
     return {
         broker.id: broker.listeners[listener_name].host

@@ -1,4 +1,6 @@
-"""The file in which a node stores a lower bound of its committed offset, with the epoch of the record before it.
+"""The file in which a node stores how much of its metadata log is known to be committed.
+
+The file has a lower bound of the committed offset, and the epoch of the record just before that offset.
 
 Every record below the bound is committed, and synced on this disk. So damage below the bound cannot be an interrupted
 write (`log_damage.py`), and a leader that lacks such a record has a diverged metadata log
@@ -46,7 +48,11 @@ def read_committed_end(files: ReadableFiles, directory: str) -> OffsetAndEpoch:
 
 
 def lacks_committed_records(intact_end: OffsetAndEpoch, committed_end: OffsetAndEpoch) -> bool:
-    """Whether a log that is intact up to `intact_end` has lost records below the stored bound."""
+    """Whether the metadata log has lost committed records.
+
+    `intact_end` is where the log's intact records end, and `committed_end` is the stored lower bound of the committed
+    offset.
+    """
     return intact_end.offset < committed_end.offset and intact_end.epoch <= committed_end.epoch
 
 
@@ -56,8 +62,10 @@ def _encode(end: OffsetAndEpoch) -> bytes:
 
 
 class CommittedEndFile:
-    """Writes the file with the lower bound of the committed metadata offset. Errors are only logged: they leave an
-    older bound, which is still true, and the log itself reports a failing disk.
+    """Writes the file with the lower bound of the committed metadata offset.
+
+    Write errors are only logged. They leave an older bound in the file, which is still correct, and a failing disk is
+    reported by the metadata log itself.
     """
 
     def __init__(self, files: Files, directory: str) -> None:

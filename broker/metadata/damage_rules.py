@@ -1,4 +1,5 @@
-"""Decides what a start does about damage in the metadata log. `log_damage.py` gathers the facts, and acts.
+"""Decides how a starting node handles damage in its metadata log. `log_damage.py` gathers the facts, and carries out
+the decision.
 
 | damage                                        | action                                                        |
 |-----------------------------------------------|---------------------------------------------------------------|
@@ -22,7 +23,8 @@ from protocol.ids import OffsetAndEpoch
 from raft.events import UNKNOWN_END
 
 UNSYNCED_MS_MAX: Final = 1000
-"""The longest time span of the records that can be unsynced at a power failure, since a voter syncs every append."""
+"""The longest span of time that the unsynced records at a power failure can cover. It is short because a voter syncs
+every append."""
 
 
 class Damage(Enum):
@@ -61,7 +63,7 @@ class VoterFacts(NamedTuple):
 class DamageFacts(NamedTuple):
     voters: VoterFacts
     start_offset: int
-    """The end of the newest intact snapshot."""
+    """The end offset of the newest intact snapshot, from which the log's records are needed."""
     intact_end: OffsetAndEpoch
     damage: Damage = Damage.NONE
     later: LaterBatches | None = None
@@ -75,11 +77,11 @@ class DamageFacts(NamedTuple):
 
 class Action(Enum):
     RECOVER = auto()
-    """Set the damaged snapshots aside, and let the opening of the log cut off a torn end."""
+    """Move the damaged snapshots out of the way. Opening the log then truncates any incomplete write at its end."""
     FETCH_AGAIN = auto()
     REFUSE = auto()
     LEAVE = auto()
-    """Change nothing, and let the opening of the log report the missing or damaged snapshot."""
+    """Change no files. Opening the log then fails, and reports the missing or damaged snapshot."""
 
 
 class Decision(NamedTuple):
@@ -121,8 +123,10 @@ def _has_other_voters(facts: DamageFacts) -> bool:
 
 
 def _is_recoverable(facts: DamageFacts) -> bool:
-    """Whether ordinary recovery is safe: the log has the records of all damaged snapshots, and a power failure explains
-    any damage in the log itself.
+    """Whether the metadata log can be recovered in the ordinary way, by truncating it at the damage.
+
+    Two conditions must hold. The log still has the records of all damaged snapshots, and any damage in the log itself
+    can be explained by a power failure.
     """
     if not all(0 < each.offset <= facts.intact_end.offset for each in facts.damaged_snapshots):
         return False
@@ -132,7 +136,10 @@ def _is_recoverable(facts: DamageFacts) -> bool:
 
 
 def _may_be_unsynced(facts: DamageFacts, later: LaterBatches) -> bool:
-    """Whether all batches after the damage can have been waiting for a sync at the same time."""
+    """Whether all intact batches after the damage may have been unsynced when the node stopped.
+
+    If so, a power failure can explain the damage before them.
+    """
     if _has_other_voters(facts):
         return later.span_ms <= UNSYNCED_MS_MAX
     if facts.committed.epoch == later.end.epoch:

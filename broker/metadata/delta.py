@@ -1,8 +1,8 @@
 """The metadata delta: records that are replayed over an image, and the next image that they make.
 
-Replay never changes the image. Parts without a record stay None, and `apply` shares them with the next image. A
-snapshot is replayed like a log; `finish_snapshot` then removes everything that it did not name. A record that cannot be
-replayed is raised as ValueError, and is fatal: this node no longer understands the log.
+Replay never changes the image. The delta of a part that no record changes stays None, and `apply` reuses that part in
+the next image. A snapshot is replayed like a log; `finish_snapshot` then removes everything that it did not name. A
+record that cannot be replayed raises ValueError, which is fatal: this node no longer understands the log.
 
 Markers of metadata transactions do not come here; the loader takes them out.
 
@@ -107,8 +107,10 @@ class MetadataDelta:
         replay(self, record)
 
     def finish_snapshot(self) -> None:
-        """Removes everything that the snapshot did not contain. A snapshot lacks a producer id record only if no id was
-        ever allocated."""
+        """Removes everything from the image that the replayed snapshot did not contain.
+
+        The producer ids need no special care: a snapshot lacks their record only if no id was ever allocated.
+        """
         self.features().changes.finish_snapshot()
         self.cluster().brokers.finish_snapshot()
         self.cluster().controllers.finish_snapshot()

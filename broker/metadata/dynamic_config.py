@@ -40,16 +40,14 @@ class DynamicConfig:
         self._check_stores = check_stores
         self.layers = ConfigLayers(static)
         self.safeguards = Safeguards()
-        """The active data safeguards of the whole node. They are created here, because unusable settings are the first
-        cause to be detected.
-        """
+        """The node's list of active data safeguards (`broker/environment/safeguards.py`). It is created here because
+        the first safeguard that can become active is the one for unusable settings."""
         self._own = ConfigResource(ResourceType.BROKER, str(static.node_id))
         self._listeners: list[Listener] = []
         self._unknown: set[str] = set()
         self._unusable: dict[str, dict[str, str]] = {}
-        """The unusable settings that have been reported, by topic. The empty name holds the cluster's and this
-        broker's.
-        """
+        """The unusable settings that have already been reported, by topic name. The cluster's and this broker's
+        settings are under the empty string."""
         self._warned_min_isr: int | None = None
         self._report_pause()
 
@@ -122,8 +120,10 @@ class DynamicConfig:
             self._unusable[topic] = details
 
     def _warn_of_bounds(self, group_id: str, overrides: Mapping[str, str]) -> None:
-        """Warns of a group's settings that are outside this node's bounds, because they were stored while the bounds
-        were wider. DescribeConfigs shows them as stored.
+        """Warns about a group's settings that are outside the minimum and maximum that this node allows.
+
+        That happens if the allowed range was narrowed after the settings were stored. DescribeConfigs still shows the
+        stored values.
         """
         for name, value in self.layers.capped_in_group(overrides).items():
             logger.warning(

@@ -15,27 +15,30 @@ from storage.damage.batch_chain import BatchChain
 from storage.files import Files, ReadableFiles
 
 EPOCH_GAP: Final = 10_000
-"""How far the kept history's leader epochs and Raft epoch are raised. Each node checks the result. `fsck` treats a much
-larger jump as damage (`LEAP_MAX`).
+"""The amount by which `barnabas keep-history` raises the leader epochs and the Raft epoch of the metadata that it
+keeps.
+
+Each node checks that the epochs were raised. `fsck` treats a much larger jump as damage (`LEAP_MAX`).
 """
 
 
 class HistoryChoice(msgspec.Struct, frozen=True):
-    """The operator's choice of a metadata history, as `barnabas keep-history` stores it. The file exists until the
-    node's next start has set the rejected logs aside.
+    """The operator's decision which node's metadata to keep after the nodes' metadata has diverged, as `barnabas
+    keep-history` stores it.
+
+    The file exists until the node's next start has moved the rejected logs out of the way.
     """
 
     choices_min: int
-    """The minimum number of `barnabas keep-history` choices that the cluster's metadata must have recorded.
-
-    The node rejects metadata with fewer (`protocol/extensions/histories.py`).
-    """
+    """How many runs of `barnabas keep-history` the cluster's metadata must have recorded. Metadata with fewer is not
+    the version that the operator kept, and the node rejects it (`protocol/extensions/histories.py`)."""
     raft_epoch_min: int
     """The lowest Raft epoch that a candidate's log must have to get this node's vote."""
     discarded_folder: str | None = None
     """The folder to which this node's metadata log is renamed; None if its log is the one that is kept."""
     awaited_id: int | None = None
-    """The id of the node whose metadata history is kept; None on that node itself. No leader is elected without it."""
+    """The id of the node whose metadata is kept, or None if that is this node. No quorum leader is elected until that
+    node takes part."""
     awaited_addresses: dict[str, tuple[str, int]] = {}
     """The host and port of the chosen node's controller, by listener name, as far as this node knows them."""
 

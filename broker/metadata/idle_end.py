@@ -1,7 +1,7 @@
 """Checks whether the last records of the metadata log leave the metadata unchanged.
 
-An idle quorum commits NoOpRecords, so snapshots of its disks never end at the same offset. Logs that differ only in
-such trailing records do not count as diverged (`raft/committed_records.py`).
+An idle quorum commits NoOpRecords, so disk snapshots of its nodes never have metadata logs that end at the same offset.
+Logs that differ only in such trailing records do not count as diverged (`raft/committed_records.py`).
 """
 
 from __future__ import annotations
@@ -16,8 +16,10 @@ from protocol.records.control import ControlRecordType, decode_control_key
 
 
 def is_idle_end(batches: Iterable[RecordBatch], offset: int, end_offset: int) -> bool:
-    """Whether all records in this range are readable, and are NoOpRecords or Raft's leader changes. `batches` may begin
-    earlier."""
+    """Whether the records from `offset` to `end_offset` are all readable, and leave the metadata unchanged.
+
+    Only NoOpRecords and Raft's leader changes leave it unchanged. `batches` may begin before `offset`.
+    """
     with suppress(ApiError, DecodeError, OSError):
         for batch in batches:
             if batch.next_offset <= offset:

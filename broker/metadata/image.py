@@ -49,8 +49,11 @@ CLUSTER_DEFAULT = ConfigResource(ResourceType.BROKER, "")
 
 
 class MetadataProvenance(msgspec.Struct, frozen=True):
-    """The position of the last record in an image. `is_batch_aligned` says whether it ends a batch, as a snapshot
-    must."""
+    """The position in the metadata log of the last record that an image includes.
+
+    `is_batch_aligned` says whether that record is the last of its batch. Only then can the image be written as a
+    snapshot.
+    """
 
     offset: int = -1
     epoch: int = -1
@@ -240,7 +243,7 @@ class MetadataImage(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_empty(self) -> bool:
-        """Whether the image has nothing but offsets, because not even the bootstrap records were replayed."""
+        """Whether the image holds no metadata yet, because not even the bootstrap records have been replayed."""
         return self == MetadataImage(provenance=self.provenance)
 
 

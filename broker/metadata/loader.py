@@ -1,9 +1,9 @@
 """The loader makes images of committed batches and snapshots, and hands them to the publishers in order.
 
 Batches are queued and replayed in slices of a few milliseconds. At the end of a slice, unless a metadata transaction is
-open, all that was replayed becomes the next image and goes to the publishers. So one publish covers as many batches as
-had come, and no published image holds half a batch or half a transaction. Nothing is published until the log, as it was
-found at the start, has been replayed. The first publish to a publisher is a delta from nothing.
+open, all that was replayed becomes the next image and goes to the publishers. So one published image may include many
+new batches, and no published image holds half a batch or half a transaction. Nothing is published until the log, as it
+was found at the start, has been replayed. The first delta that a publisher receives is relative to an empty image.
 
     Begin ... End     one publish             Begin ... Abort     the records in between are dropped
 
@@ -123,18 +123,18 @@ class MetadataLoader:
         return self._image.features if changes is None else changes.apply()
 
     def broker(self, broker_id: int) -> BrokerRegistration | None:
-        """Returns the broker as `image` has it, without the cost of making the image."""
+        """Returns a broker's registration as `image` would show it, without the cost of building that image."""
         changes = self._delta.cluster_delta
         return self._image.cluster.brokers.get(broker_id) if changes is None else changes.brokers.get(broker_id)
 
     @property
     def is_caught_up(self) -> bool:
-        """Whether the log, as it was found at the start, has been replayed and published."""
+        """Whether all records that the metadata log had when the node started have been replayed and published."""
         return not self._is_catching_up
 
     @property
     def is_replayed(self) -> bool:
-        """Whether all that is known to be committed is in `image`, published or not."""
+        """Whether `image` includes all records that are known to be committed. They may not have been published yet."""
         high_watermark = self._high_watermark()
         return high_watermark is not None and self._position.offset >= high_watermark - 1
 
@@ -164,8 +164,11 @@ class MetadataLoader:
         self._rest_listeners.append(listener)
 
     def add_leader_listener(self, listener: Callable[[int | None, int], None]) -> None:
-        """Registers a listener for leader changes, which are ordered with the committed batches. So when this node is
-        elected, all earlier commits have reached this loader, though they may not be replayed yet."""
+        """Registers a listener that is called with the leader id and epoch when the quorum leader changes.
+
+        Leader changes are delivered in order with the committed batches. So when this node is elected, all earlier
+        commits have reached this loader, though they may not be replayed yet.
+        """
         self._leader_listeners.append(listener)
 
     def on_commit(self, batch: CommittedBatch) -> None:
@@ -284,8 +287,10 @@ class MetadataLoader:
             yield from self._pause_if_due()
 
     def _replay_snapshot(self, snapshot: LoadedSnapshot) -> Iterator[Step]:
-        """Replays a snapshot. It has everything, so changes that were replayed before it and not published are
-        dropped."""
+        """Replays a snapshot.
+
+        A snapshot has the complete metadata, so any earlier changes that are not published yet are dropped.
+        """
         self._delta = MetadataDelta(self._image, self._is_known_config)
         self._transaction = self._transaction_offset = None
         for batch in snapshot.batches:

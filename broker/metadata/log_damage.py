@@ -2,9 +2,9 @@
 
 It reads the files, lets `damage_rules.py` decide, and only then changes them.
 
-A voter that has lost records has still acknowledged them. Until it has fetched them again, it votes as if its log still
-reached its former end offset, and does not stand for election. Apache Kafka cuts the log at the damage, and votes at
-once.
+If a voter has lost records, the quorum may have counted on its acknowledgement of them. Until it has fetched them
+again, it votes as if its log still reached its former end offset, and does not stand for election. Apache Kafka cuts
+the log at the damage, and votes at once.
 """
 
 from __future__ import annotations
@@ -42,7 +42,8 @@ from storage.leftovers import base_offsets_of, segment_files
 logger = logging.getLogger(__name__)
 
 _UNWRITTEN: Final = bytes(24)
-"""The run of zero bytes that marks a block as never written, since such blocks read as zeros."""
+"""A run of this many zero bytes is taken to be a disk block that was never written, because such blocks read as
+zeros."""
 
 
 def read_intact_snapshot(files: Files, directory: str, snapshot_id: OffsetAndEpoch) -> list[ControlRecord] | None:
@@ -57,11 +58,13 @@ def read_intact_snapshot(files: Files, directory: str, snapshot_id: OffsetAndEpo
 def set_damage_aside(
     files: Files, log_dir: str, node_id: int, *, has_other_voters: bool, names_other_controllers: bool
 ) -> OffsetAndEpoch | None:
-    """Checks the metadata log at startup, and sets damaged files aside. Raises CorruptLogError if no other controller
-    has the damaged records.
+    """Checks the metadata log at startup, and moves damaged files out of the way. Raises CorruptLogError if no other
+    controller has the damaged records.
 
-    Returns the end that the log had before it lost records, now or at an earlier start; None if it lost none. The two
-    flags describe the configured quorum.
+    Returns the end that the log had before it lost records, now or at an earlier start. Returns None if it lost none.
+
+    `has_other_voters` says whether the configuration names other voters. `names_other_controllers` says whether it
+    lists several bootstrap servers for the quorum.
     """
     if files.is_dir(f"{log_dir}/{METADATA_TOPIC_PARTITION}"):
         _MetadataFiles(files, log_dir).repair(VoterFacts(node_id, has_other_voters, names_other_controllers))
@@ -101,7 +104,8 @@ class _IntactEnd(NamedTuple):
     """The offset of the first missing or damaged record."""
     damage: Damage
     unconfirmed_epoch: int
-    """The epoch of the last intact batch, if it differs from that of the batch before it; otherwise -1."""
+    """The epoch of the last intact batch if that batch is the first of its epoch, otherwise -1. No other batch confirms
+    such an epoch, so it may be the result of damage."""
 
 
 class _Snapshots(NamedTuple):
@@ -195,7 +199,8 @@ class _MetadataFiles:
         return _Snapshots(OffsetAndEpoch(0, 0), [], tuple(damaged))
 
     def _find_redundant_damage(self, snapshot_id: OffsetAndEpoch, covered: list[int], needed: list[int]) -> list[str]:
-        """Returns the damaged files that the log does not need, but that opening it would read."""
+        """Returns the names of damaged files that can be removed without losing metadata, such as segments that a
+        snapshot covers. They must be removed, because opening the log would read them."""
         names = []
         if self._is_topic_id_damaged():
             names.append(PARTITION_METADATA)  # The id is a constant, so opening the log writes it again.

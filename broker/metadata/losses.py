@@ -1,4 +1,5 @@
-"""Tracks the partitions that may have lost acknowledged records, and reports this node's adjustments to that.
+"""Tracks the partitions that may have lost acknowledged records, and reports the corrections that this node has made as
+a result.
 
 A *loss* is a note in a partition's metadata: the controller has elected a leader that may lack records, and whose log
 ended at a given offset, the *surviving end*. New records reuse the offsets from there on, so coordinators must correct
@@ -28,7 +29,8 @@ from protocol.internal_topics import INTERNAL_TOPICS
 logger = logging.getLogger(__name__)
 
 RECENT_MS: Final = 86_400_000
-"""How long a data loss counts as recent: its corrections are reported, and clients may hold earlier positions."""
+"""How long a data loss counts as recent. During this time, the resulting corrections are reported, and clients may
+still hold positions from before the loss."""
 LOG_DELAY_S: Final = 3.0
 """How long corrections are collected before they are logged together in one line."""
 NAMED_MAX: Final = 3
@@ -68,8 +70,10 @@ class Losses:
     def choose_commit_time(self, now_ms: int) -> int:
         """Returns the timestamp to store with an offset that is committed now.
 
-        Offsets with a timestamp up to that of a loss are moved back. So the result is later than all known losses, even
-        if this node's clock is behind the controller's."""
+        After a log has lost records, offsets whose commit time is not later than the loss are moved back. A new commit
+        must not be mistaken for one of those. So the result is later than all known losses, even if this node's clock
+        is behind the controller's.
+        """
         return max(now_ms, self.latest_ms + 1)
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
@@ -94,8 +98,9 @@ class Losses:
             listener(changed)
 
     def report(self, adjustment: Adjustment, example: str | None) -> None:
-        """Counts a correction made after a data loss, for the log and for `doctor`. The first few examples of each kind
-        are shown.
+        """Counts a correction that was made after a data loss, such as an offset that was moved back.
+
+        The counts appear in the log and in `doctor`, with the first few examples of each kind.
         """
         now_s = self._clock.monotonic()
         if now_s >= self._until_s:

@@ -27,8 +27,10 @@ from broker.metadata.image import MetadataImage
 
 
 class LoaderManifest(NamedTuple):
-    """Describes the source of a metadata delta. With `is_snapshot`, the delta leads to the complete content of a
-    snapshot. `size_bytes` is the size of the log that the delta covers.
+    """Describes where a metadata delta comes from.
+
+    `is_snapshot` is true if the delta brings the image to the state of a snapshot, rather than coming from log batches.
+    `size_bytes` is the size of the log batches that the delta covers.
     """
 
     is_snapshot: bool
@@ -38,9 +40,8 @@ class LoaderManifest(NamedTuple):
 
 
 LongWork: TypeAlias = Callable[[], Awaitable[None]]
-"""A publisher's work that takes longer than one time slice. It starts only when called, so nothing leaks if the loader
-closes first.
-"""
+"""A publisher's work that takes longer than one time slice. It is a function rather than a coroutine, so that nothing
+is left unawaited if the loader closes before the work starts."""
 
 
 CHANGES_AT_ONCE: Final = 500
@@ -48,8 +49,10 @@ CHANGES_AT_ONCE: Final = 500
 
 
 def work_on_changes(steps: Generator[None, None, None], count: int, clock: Clock) -> LongWork | None:
-    """Runs `steps` at once if it has few changes (`count`) to apply. Otherwise returns work that runs it in time
-    slices.
+    """Applies a publisher's metadata changes by running `steps`. `count` is the number of changes.
+
+    A few changes are applied at once, and the result is None. For many changes, the result is a function that applies
+    them in time slices.
     """
     if count > CHANGES_AT_ONCE:
         return lambda: in_slices(steps, clock)
@@ -59,15 +62,17 @@ def work_on_changes(steps: Generator[None, None, None], count: int, clock: Clock
 
 class Publisher(Protocol):
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> LongWork | None:
-        """Receives the new metadata `image`, and the `delta` since the previous call. If it returns work, the later
-        publishers wait until that is done.
+        """Receives the new metadata `image`, and the `delta` since the previous call.
+
+        A publisher with much to do may return that work as an async function. The loader awaits it before calling the
+        later publishers.
         """
         ...
 
 
 class RegistrationTracker:
-    """Registers the broker again if its registration has no directory ids although the metadata.version supports
-    them."""
+    """Makes the broker register again when the metadata.version starts to support log directory ids, if its current
+    registration has none."""
 
     def __init__(self, node_id: int, register_again: Callable[[], None]) -> None:
         self._node_id = node_id

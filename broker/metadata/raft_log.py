@@ -158,7 +158,11 @@ class KafkaMetadataLog:
             self.stored_committed_offset = offset
 
     def _start_at_snapshot_beyond_end(self) -> None:
-        """Truncates the log to a fetched snapshot beyond its end, if the process crashed before it could do so."""
+        """Makes the log start at the newest snapshot, if that snapshot is beyond the log's end.
+
+        That happens if the process crashed after it had fetched the snapshot from the leader, but before it had
+        truncated the log.
+        """
         latest = self.latest_snapshot_id
         epoch = max(self._log.leader_epochs.latest, 0)
         if latest is not None and (latest.epoch, latest.offset) > (epoch, self._log.log_end_offset):
@@ -198,7 +202,8 @@ class KafkaMetadataLog:
         return self._log.leader_epochs.epoch_for_offset(offset)
 
     def begin_check(self) -> Callable[[], str | None]:
-        """Returns a job that reads all files, and returns the first problem."""
+        """Returns a function that reads all segments and snapshots to check them for damage, and may run on another
+        thread. The function returns a description of the first problem, or None."""
         log, snapshots, epochs = self._log, list(self._snapshots), LeaderEpochs(self._log.leader_epochs.entries)
         ends = [*(each.base_offset for each in log.segments[1:]), log.log_end_offset]
         segments = [
@@ -222,7 +227,7 @@ class KafkaMetadataLog:
     # ---- changes
 
     def roll(self) -> int:
-        """Ends the active segment, and returns its end."""
+        """Closes the active segment and starts a new one. Returns the end offset of the closed segment."""
         self._log.roll(self._now_ms())
         return self._log.log_end_offset
 
@@ -398,7 +403,7 @@ class KafkaMetadataLog:
 
 
 def _nothing() -> None:
-    """The job of a sync that has nothing to do."""
+    """Does nothing. It is returned as the sync job when there is nothing to sync."""
 
 
 def _remove(files: Files, segments: Sequence[str], snapshots: Sequence[str]) -> None:
@@ -430,8 +435,9 @@ def _complete_old_indexes(log: Log) -> None:
 
 
 def recovery_point(files: ReadableFiles, directory: str, snapshots: Sequence[OffsetAndEpoch]) -> int:
-    """Returns an offset below which the metadata log is known to be synced: the end of the newest snapshot if a later
-    segment has records, and otherwise 0.
+    """Returns an offset below which the metadata log is known to be synced to disk.
+
+    This is the end offset of the newest snapshot, if a segment after that snapshot has records. Otherwise it is 0.
     """
     newest = max((snapshot.offset for snapshot in snapshots), default=0)
     if newest == 0:
@@ -442,8 +448,10 @@ def recovery_point(files: ReadableFiles, directory: str, snapshots: Sequence[Off
 
 
 class MetadataRange:
-    """A range of the metadata log to read. It is located at once if the index is in memory, and otherwise by `read`,
-    which may block on the disk.
+    """A range of the metadata log to read.
+
+    Its position in the segment file is looked up at once if the index is in memory. Otherwise `read` looks it up, which
+    may block on the disk.
     """
 
     def __init__(self, log: Log, start_offset: int, max_bytes: int, end_offset: int) -> None:

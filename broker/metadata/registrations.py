@@ -1,8 +1,8 @@
 """The registrations of brokers and controllers. Both are immutable values, made from records and written as records.
 
 A broker is *fenced* until it has caught up with its own registration: a fenced broker leads nothing and joins no ISR.
-Its *epoch* is the log offset at which this incarnation registered, so epochs only grow. `cordoned_directories` is None
-until the broker, caught up, has said which directories take no new replicas (KIP-1066).
+Its *epoch* is the log offset at which this incarnation registered, so epochs only grow. `cordoned_directories` are the
+directories that take no new replicas (KIP-1066). The field is None until the broker has caught up and reported them.
 
 Counterpart: BrokerRegistration, ControllerRegistration, DirectoryId (KIP-631, KIP-858, KIP-919).
 """
@@ -58,7 +58,8 @@ class BrokerRegistration(msgspec.Struct, frozen=True, kw_only=True):
     directories: tuple[Uuid, ...]
     cordoned_directories: tuple[Uuid, ...] | None
     replaced_directories: tuple[Uuid, ...] = ()
-    """The directories of earlier machines with this id (broker/controller/replaced_brokers.py)."""
+    """The ids of the log directories of former machines or disks that had this broker id
+    (broker/controller/replaced_brokers.py)."""
 
     @classmethod
     def from_record(cls, record: RegisterBrokerRecord) -> BrokerRegistration:
@@ -127,7 +128,10 @@ class BrokerRegistration(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def has_uncordoned_directory(self) -> bool:
-        """Whether the broker takes new replicas. It does if it has not said which directories are cordoned."""
+        """Whether the broker has a log directory that takes new replicas.
+
+        Also true if the broker has not yet reported which directories are cordoned.
+        """
         if not self.directories or self.cordoned_directories is None:
             return True
         return any(directory not in self.cordoned_directories for directory in self.directories)

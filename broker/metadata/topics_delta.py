@@ -32,8 +32,11 @@ class PartitionInfo(NamedTuple):
 
 
 class LocalReplicaChanges:
-    """The changes of one broker's replicas. `elected_leaders` is the part of `leaders` with a new leader epoch.
-    `directory_ids` has the replicas that are new here or were assigned to another directory."""
+    """The changes to one broker's replicas.
+
+    `elected_leaders` has those partitions from `leaders` whose leader epoch is new. `directory_ids` has the replicas
+    that are new on this broker or were assigned to another directory.
+    """
 
     __slots__ = ("deletes", "directory_ids", "elected_leaders", "followers", "leaders")
 
@@ -46,7 +49,7 @@ class LocalReplicaChanges:
 
 
 class TopicDelta:
-    """The changes of one topic. `image` is the topic before them, which has no partitions if the topic is created.
+    """The changes of one topic. `image` is the topic before the changes. For a new topic, it has no partitions.
 
     `is_replaced_by_snapshot` means that the changes come from a snapshot that contains this existing topic. Any
     partition that is missing from the snapshot is then removed.
@@ -59,7 +62,7 @@ class TopicDelta:
         self.is_replaced_by_snapshot = is_replaced_by_snapshot
         self.partition_changes: dict[int, PartitionRegistration] = {}
         self.removed_replicas: set[tuple[int, int]] = set()
-        """The partition and the broker of each replica that a record has removed."""
+        """The (partition number, broker id) of each replica that a record in this delta has removed."""
 
     @property
     def name(self) -> str:
@@ -106,7 +109,10 @@ class TopicDelta:
         return TopicImage(self.image.name, self.image.id, {**kept, **self.partition_changes})
 
     def collect_local_changes(self, broker_id: int, changes: LocalReplicaChanges) -> Iterator[None]:
-        """Adds the changes to a broker's replicas, yielding after each partition."""
+        """Adds the changes that affect the replicas of broker `broker_id` to `changes`.
+
+        Yields after each partition, to allow time slicing.
+        """
         if self.is_replaced_by_snapshot:
             for partition_id, partition in self.image.partitions.items():
                 if partition_id not in self.partition_changes and broker_id in partition.replicas:
@@ -235,7 +241,10 @@ class TopicsDelta:
         return changes
 
     def collect_local_changes(self, broker_id: int, changes: LocalReplicaChanges) -> Iterator[None]:
-        """Adds the changes to a broker's replicas, yielding after each partition."""
+        """Adds the changes that affect the replicas of broker `broker_id` to `changes`.
+
+        Yields after each partition, to allow time slicing.
+        """
         for delta in self.changed.values():
             yield from delta.collect_local_changes(broker_id, changes)
         for topic_id in self.deleted_topic_ids:

@@ -1,8 +1,9 @@
 """Detects metadata that this node does not support, and refuses to run with it.
 
-That means features finalized above the supported level and, on a node without an authorizer, ACLs, which would not be
-enforced. The node then stops, and explains the cause and the fix. It checks before it writes anything, and again on
-every metadata change. ACLs created later do not stop it, so that a cluster can be secured node by node.
+There are two cases: a feature that is finalized above the level that this node supports, and ACLs on a node without an
+authorizer, which would not enforce them. The node then stops, and explains the cause and the fix. It checks before it
+writes anything, and again on every metadata change. ACLs that are created while the node is running do not stop it, so
+that a cluster can be secured node by node.
 """
 
 from __future__ import annotations

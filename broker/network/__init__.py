@@ -2,5 +2,6 @@
 to other nodes.
 
 Errors between nodes repeat many times per second. Callers report each one to `common/peer_errors.py`, which logs an
-error when it persists, then once a minute, and when it ends. Retries use exponential backoff.
+error only once it has persisted. It then logs a reminder every minute, and a last line when the error ends. Retries use
+exponential backoff.
 """

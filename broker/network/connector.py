@@ -1,4 +1,5 @@
-"""Opens outgoing connections. If all addresses of a host fail, it prefers to report a refused connection.
+"""Opens outgoing connections. If all addresses of a host fail with different errors, "connection refused" is reported
+in preference to the others.
 
 Counterpart: ClusterConnectionStates, which tries a host's addresses in turn (KIP-302). Here the attempts
 overlap (Happy Eyeballs, RFC 8305), so an address that drops packets delays the next one only briefly.
@@ -83,7 +84,7 @@ async def _addresses(host: str) -> list[str]:
 
 
 async def is_refused(host: str, port: int, timeout_s: float) -> bool:
-    """Whether it is certain that nothing listens at the address. A timeout is not enough."""
+    """Whether the address refuses connections, which shows that nothing listens there. A timeout gives False."""
     return await accepts(host, port, timeout_s) is False
 
 

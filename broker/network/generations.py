@@ -1,9 +1,10 @@
 """Prevents nodes whose data comes from different backup restores from forming one cluster.
 
-A restore keeps the cluster id, and begins a new generation with far higher Raft epochs. So one restored node would win
-the next election of the original cluster, and roll it back. On each connection to a controller, both sides therefore
-name their generation in the private API. They reject each other only if both generations are known and differ. Apache
-Kafka, earlier releases and a newly formatted node report no generation.
+A *generation* is the id of the restore that a node's data comes from. A restore keeps the cluster id, but begins a new
+generation with far higher Raft epochs. If one restored node reached the original cluster, it would win the next
+election and roll that cluster back. On each connection to a controller, both sides therefore name their generation in
+the private API. They reject each other only if both generations are known and differ. Apache Kafka, earlier releases
+and a newly formatted node report no generation.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Resolves the hosts named in settings, for limits by address.
+"""Resolves the host names in settings that limit connections by client address.
 
 Literal addresses are available immediately. Each name is resolved once, on a thread.
 """
@@ -20,7 +20,8 @@ class HostAddresses:
         been resolved.
         """
         self.found: dict[str, frozenset[str]] = {}
-        """The addresses by host, in the format of `address_of`. Literal addresses precede names."""
+        """The IP addresses of each host, in the format of `address_of`. Hosts that are given as IP addresses come
+        before hosts that are given by name."""
         self._setting = setting
         self._on_found = on_found
         self._requested: set[str] = set()

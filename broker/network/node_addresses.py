@@ -1,7 +1,7 @@
 """Finds the addresses from which other brokers probably connect, so that their logins can bypass the queue of clients.
 
-It is only a hint for scheduling, and grants nothing. It makes no DNS queries, but reuses the addresses that the node
-has resolved for its own connections and probes.
+The result only affects the order of logins, and grants no permissions. This module makes no DNS queries, but reuses the
+addresses that the node has resolved for its own connections and probes.
 """
 
 from __future__ import annotations

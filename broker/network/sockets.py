@@ -83,8 +83,8 @@ def bind(host: str | None, port: int) -> socket.socket:
 def start_listening(sockets: Iterable[socket.socket], backlog: int) -> None:
     """Starts listening on the sockets from `bind_all`.
 
-    Until then another program can bind the same port, and the first to listen wins. The loser gets the same OSError as
-    from `bind_all`; uvloop would close the sockets silently.
+    Until a socket listens, another program can bind the same port, and the first to listen wins. If that is the other
+    program, this raises the same OSError as `bind_all` would. uvloop would instead close the sockets silently.
     """
     for each in sockets:
         try:
@@ -100,7 +100,10 @@ def close_all(sockets: Iterable[socket.socket]) -> None:
 
 
 def is_for_own_host_only(host: str | None, sockets: Iterable[socket.socket]) -> bool:
-    """Whether a name unexpectedly resolves only to loopback. Debian maps the host name to 127.0.1.1."""
+    """Whether a listener's host name has resolved only to loopback addresses, although it is not `localhost`.
+
+    Other machines then cannot connect. This is common on Debian, which maps the machine's name to 127.0.1.1.
+    """
     if host is None or "localhost" in host.lower() or _is_address(host):
         return False
     return all(_is_address(str(each.getsockname()[0]), loopback=True) for each in sockets)

@@ -1,10 +1,11 @@
 """The TLS layer between a socket and a Kafka connection. It acts as an asyncio protocol towards the socket, and as a
 transport towards the connection.
 
-The owner (a server's `Connection` or a peer connection) is notified immediately, so that all limits apply, and receives
-plaintext after the handshake. Earlier writes are buffered. Incoming data is decrypted directly into the owner's buffer,
-as many TLS records as are available. All connections share one ciphertext buffer, so idle and half-open connections use
-little memory.
+The *owner* is the Kafka connection above this layer: a server's `Connection` or a peer connection. It is notified as
+soon as the socket connects, so that all connection limits apply during the handshake too. It receives plaintext after
+the handshake. Earlier writes are buffered. Incoming data is decrypted directly into the owner's buffer, as many TLS
+records as are available. All connections share one ciphertext buffer, so idle and half-open connections use little
+memory.
 
 The layer reads from the socket only what the owner's buffer can take, and one TLS record more. It reports the input
 that it holds, and reads no more until the owner has taken that. The peer's close reaches the owner after all earlier
@@ -124,9 +125,8 @@ class TlsTransport(asyncio.BufferedProtocol):
             self._create_session(server_name)
         self._raw: asyncio.Transport | None = None
         self._lost_socket: object = None
-        """The lost socket, set only while the owner's `connection_lost` runs. It is still open then, as with a plain
-        transport.
-        """
+        """The socket of a connection that was lost. It is set only while the owner's `connection_lost` runs, so that
+        the owner can still use the open socket, as it can without TLS."""
         self._is_secured = False
         self._is_paused = False
         """Whether the owner has paused reading."""
@@ -329,9 +329,8 @@ class TlsTransport(asyncio.BufferedProtocol):
         self._pause_socket()
 
     def _resume_or_end(self) -> None:
-        """Resumes reading the socket, or reports the peer's close, unless the owner has paused reading. The owner must
-        already have all earlier input.
-        """
+        """Continues after the owner has received all buffered input: resumes reading from the socket, or tells the
+        owner that the peer has closed. Does nothing while the owner has paused reading."""
         if self._is_paused or self._raw is None:
             return
         if self._input is _OPEN:

@@ -19,8 +19,8 @@ from protocol.wire import Buffer
 def take_over_input(
     lost: asyncio.BaseTransport, error: Exception | None, protocol: asyncio.BufferedProtocol
 ) -> asyncio.Transport | None:
-    """Returns a transport that delivers the unread input of a lost connection, or None unless the peer closed it in an
-    orderly way.
+    """Returns a transport that delivers the requests still left in the socket of a lost connection. Returns None if the
+    peer did not close the connection in an orderly way.
 
     Call this in `connection_lost`, because the socket is closed right after that.
     """

@@ -49,8 +49,8 @@ def new_backup_service(
 ) -> BackupService:
     """Creates the broker's backup service, or raises StartupError if the backup URL is invalid.
 
-    The `freshness` check must not be shared with other components: a check that one of them has started could predate
-    the backup's choice of offsets.
+    `freshness` must not be shared with other components. The backup needs metadata that is newer than the log offsets
+    it has collected, and a check that another component had already started could be older.
     """
     try:
         location = parse_url(config.barnabas_backup_url or "")

@@ -1,8 +1,9 @@
 """Sends the clients of a broker that is cut off from the cluster to the other brokers.
 
 Such a broker does not learn that others have taken over, and would tell its consumers forever that there is nothing
-new. But it may also be the last one running, so it keeps serving reads. It only closes its clients' connections now and
-then, which makes them ask for metadata, and delays its own Metadata responses, so that another broker's come first.
+new. But it may also be the last one running, so it keeps serving reads. It does two things to move clients away. It
+closes their connections now and then, which makes them ask for metadata. And it delays its own Metadata responses, so
+that another broker's response arrives first.
 
 Apache Kafka has no counterpart.
 """
@@ -22,9 +23,8 @@ logger = logging.getLogger(__name__)
 METADATA_DELAY_S: Final = 1.0
 FIRST_INTERVAL_S: Final = 3.0
 FIRST_PHASE_S: Final = 20.0
-"""How long connections are closed at the shorter interval, `FIRST_INTERVAL_S`. By then other brokers have taken over,
-if they ever will.
-"""
+"""How long after the broker is cut off it closes client connections at the shorter interval, `FIRST_INTERVAL_S`. If
+other brokers can take over at all, they have done so by then."""
 INTERVAL_S: Final = 10.0
 
 

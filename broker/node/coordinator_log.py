@@ -1,9 +1,10 @@
 """Implements PartitionWriter for the coordinators, on the replicas of internal topics.
 
-A coordinator's batch obeys the topic's rules. The coordinator waits for the high watermark itself; `required_acks`
-only says whether too few in-sync replicas reject the append (-1, like Kafka's transaction coordinator) or not (1, like
-its group coordinator). Reads happen only during a load, and move to an executor if they would block. Counterparts:
-CoordinatorPartitionWriter, and the log's side of CoordinatorLoaderImpl.
+A coordinator's batches are subject to the topic's settings, like any others. The coordinator itself waits for the high
+watermark, so `required_acks` has only one effect. With -1, an append is rejected if there are too few in-sync replicas,
+as in Kafka's transaction coordinator. With 1 it is not, as in Kafka's group coordinator. Reads happen only during a
+load, and move to an executor if they would block. Counterparts: CoordinatorPartitionWriter, and the log's side of
+CoordinatorLoaderImpl.
 """
 
 from __future__ import annotations

@@ -50,7 +50,7 @@ class LogFolder(NamedTuple):
 
 
 def list_logs(files: Files, log_dirs: Iterable[str]) -> Iterator[LogFolder]:
-    """Yields the partitions' logs that have ever had a record."""
+    """Yields the folder of each partition log in the log directories. Logs that have never had a record are skipped."""
     for log_dir in log_dirs:
         for entry in files.list_dir(log_dir):
             name = parse_name(entry)
@@ -80,9 +80,10 @@ def select_discarded(
 ) -> list[LogFolder]:
     """Returns the logs that must be set aside and copied again after `barnabas keep-history`.
 
-    Raises StartupError if the metadata is not from the history that the operator kept, or if a log's leader epoch is
-    not lower than its partition's epoch in that metadata. Logs that the metadata does not assign to this broker are
-    left out, because any start marks them as stray.
+    Raises StartupError if the metadata is not the version that the operator kept. It also raises if a log's leader
+    epoch has reached its partition's epoch in that metadata.
+
+    Logs that the metadata does not assign to this broker are left out, because every start marks those as stray anyway.
     """
     if count_choices(image.offset) < choice.choices_min:
         raise StartupError(f"`barnabas keep-history` has run on this node, but not on the chosen one. {_REPEAT}")
@@ -126,8 +127,10 @@ def set_logs_aside(
     directories: LogDirectories,
     environment: Environment,
 ) -> None:
-    """Renames the logs of the discarded history as stray, so that they are copied again. Blocks on disk I/O. Raises
-    StartupError before it changes anything.
+    """Renames the logs that `barnabas keep-history` has rejected as stray, so that they are copied again from other
+    brokers.
+
+    Blocks on disk I/O. If it raises StartupError, nothing has been changed.
     """
     files = environment.files
     for directory in directories.offline:

@@ -1,4 +1,4 @@
-"""Predicts when a disk will be full, by fitting a least squares line to one day of its free space. Pure.
+"""Predicts when a disk will be full, by fitting a least squares line to one day of its free space.
 
 A shorter period would mislead, because disks fill during the day and retention frees space at night. The trend is not
 extrapolated beyond the point at which retention will stop the growth.

@@ -67,7 +67,8 @@ class FormatOptions(NamedTuple):
     no_initial_controllers: bool = False
     add_scram: Sequence[str] = ()
     directory_id: Uuid | None = None
-    """The directory id to give the metadata directory, if other nodes already know it. By default it is random."""
+    """The directory id for the metadata directory. Set it if other nodes already expect a particular id. With None, a
+    random id is generated."""
 
 
 def format_directories(

@@ -1,4 +1,7 @@
-"""Finds out which restore a node's data comes from, before the node talks to others (`network/generations.py`)."""
+"""Finds out which backup restore a node's data comes from.
+
+The node must know this before it talks to other nodes (`network/generations.py`).
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,8 @@ from storage.files import Files
 
 class NodeGeneration:
     def __init__(self, log: KafkaMetadataLog, stored: str, image: Callable[[], MetadataImage]) -> None:
-        """Starts with the generation `stored`, which is the result of `read_generation`."""
+        """Starts with `stored`, the id of the restore that the node's data comes from, as returned by
+        `read_generation`."""
         self._log = log
         self._known = stored
         self._image = image

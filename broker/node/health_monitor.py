@@ -1,8 +1,8 @@
 """Monitors a broker's disks and its connections to peers, reports them to the controller, and reacts to the problems
 that the broker can detect by itself.
 
-The controller decides who leads (`broker/controller/impairment.py`). All ages begin anew after a stall of the event
-loop, so a process that lacks CPU time blames neither its disk nor its peers.
+The controller decides who leads (`broker/controller/impairment.py`). The measured durations of hung writes and failed
+probes restart after a stall of the event loop. So a process that lacks CPU time blames neither its disk nor its peers.
 """
 
 from __future__ import annotations
@@ -70,10 +70,11 @@ class HealthMonitor:
         return impairment is not None and impairment.node == self._services.config.node_id
 
     def should_ask_elsewhere(self, connection: Connection) -> bool:
-        """Whether the client should look for coordinators on another broker, because this one is cut off and impaired.
+        """Whether the client should be made to ask another broker for its coordinator, because this broker is cut off
+        from the cluster and impaired.
 
-        Only a working controller can declare this broker impaired, so other brokers must be running with newer
-        metadata.
+        Another broker is sure to know better. Only a working controller can have declared this broker impaired, so the
+        rest of the cluster is running, with newer metadata.
         """
         return self.redirect.applies_to(connection) and self.is_impaired
 
@@ -84,8 +85,10 @@ class HealthMonitor:
         return HealthStatus(self._build_report(), self._broker.lifecycle.impairment)
 
     def report_for_controller(self) -> HealthReport | None:
-        """Returns the health report for the controller, or None if failover from impaired brokers is disabled. Without
-        this broker's report, the controller finds no broker impaired.
+        """Returns this broker's health report for the controller, or None if failover from impaired brokers is
+        disabled.
+
+        The controller needs a report from every broker, so None also keeps it from declaring any other broker impaired.
         """
         return self._build_report() if self._is_enabled else None
 
@@ -200,7 +203,8 @@ class HealthMonitor:
         return unneeded
 
     def _is_cut_off(self) -> bool:
-        """Whether other brokers may lead this one's partitions without its knowledge."""
+        """Whether this broker has lost contact with the cluster for so long that other brokers may have taken over its
+        partitions without it knowing."""
         silence_s = min(self._raft.leader_silence_s, self._loop_monitor.responsive_s)
         if self.is_impaired:
             return silence_s >= self._fault_after_s / 2  # A hung disk also stops the metadata log.

@@ -1,4 +1,4 @@
-"""Estimates how much more disk space the logs will use before retention stops their growth. Pure."""
+"""Estimates how much more disk space the logs will use before retention stops their growth."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class LogSample(NamedTuple):
 
 
 class LogHistory:
-    """A day of one log's size, and of the bytes that were appended to it."""
+    """The last day's samples of one log: its size, and the bytes that were appended to it."""
 
     __slots__ = ("_appended", "_last_segment", "_sizes", "config")
 
@@ -49,8 +49,9 @@ class LogHistory:
         return self._sizes[-1] - self._sizes[0]
 
     def estimate_headroom(self) -> float | None:
-        """Returns the number of bytes by which the log will still grow. None if retention does not limit the log, or
-        evidently fails to.
+        """Returns the number of bytes by which the log will still grow before retention stops its growth.
+
+        Returns None if the log has no retention limit, or if retention is evidently not keeping it within the limit.
         """
         config = self.config
         daily = sum(self._appended) * STEPS_PER_DAY / max(1, len(self._appended))

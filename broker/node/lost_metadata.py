@@ -3,7 +3,7 @@
 This is the state of a ZooKeeper-mode broker, and of a node that has lost its metadata log. A new cluster on such
 directories would know none of the topics and mark them as stray, as Apache Kafka does. Here the start or the formatting
 is refused, with instructions. A broker-only node may start, because its controllers may know the topics, as in the last
-step of a ZooKeeper migration. That is checked once it has their metadata.
+step of a ZooKeeper migration. The node checks whether they do once it has received their metadata.
 """
 
 from __future__ import annotations
@@ -41,8 +41,8 @@ def problem_with_lost_metadata(
     log. Otherwise returns None.
 
     `begins_quorum` means that the operator has declared this controller an initial voter of a new quorum. Without that
-    flag, only a single-node cluster and a ZooKeeper-mode directory are refused, because in other cases the controller's
-    peers may still have the metadata.
+    flag, the start is refused only for a single-node cluster or for a directory from a ZooKeeper-mode broker. In all
+    other cases, the other controllers may still have the metadata.
     """
     if not config.is_controller:
         return None
@@ -64,8 +64,9 @@ def problem_with_lost_metadata(
 def problem_with_unknown_topics(directories: LogDirectories, topics: TopicsImage) -> str | None:
     """Returns an error message if a broker from a ZooKeeper cluster has joined the wrong cluster, otherwise None.
 
-    The cluster is the wrong one if it knows none of the broker's topics. Topics are compared by id, since any cluster
-    has a topic for offsets. Kafka before 2.8 gave topics no id.
+    The cluster is the wrong one if it knows none of the broker's topics. Topics are compared by id rather than by name,
+    because every cluster has a `__consumer_offsets`. Topics from Kafka before 2.8 have no id, so only their names are
+    compared.
     """
     for each in directories.logs.values():
         topic = topics.by_name.get(each.topic_partition.topic)

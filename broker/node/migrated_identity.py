@@ -1,7 +1,7 @@
 """The identity of log directories migrated from a ZooKeeper cluster.
 
-While a rollback is possible, an old broker must find meta.properties unchanged, so the node keeps its own in a second
-file. That file replaces the old one once the migration is final.
+While the migration can still be rolled back, the old Kafka broker must find its meta.properties unchanged. So this node
+keeps its own identity in a second file. That file replaces the old one once the migration is final.
 """
 
 from __future__ import annotations

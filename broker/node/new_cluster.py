@@ -1,7 +1,7 @@
 """Prevents controllers that have all lost their disks from creating an empty cluster while a backup of the old one
 exists.
 
-A controller without metadata still votes, and follows a leader, so that one lost disk of a running cluster needs no
+A controller without metadata still votes and follows a leader. So a running cluster that loses one disk needs no
 restore. It starts an election only once it has seen that there is no backup.
 
 A single-node cluster that was formatted on purpose may start empty. It is then fenced from the existing backup, and
@@ -41,10 +41,11 @@ _REMEDY: Final = (
 async def allow_new_cluster_without_backup(
     url: str, config: NodeConfig, quorum: QuorumMember, environment: Environment
 ) -> None:
-    """Allows a controller without metadata to create a new cluster, once it has checked that there is no backup that
-    should be restored instead.
+    """Checks whether a backup exists that should be restored. If there is none, allows this controller, which has no
+    metadata, to create a new cluster.
 
-    Keeps checking until then, or until the node receives metadata. Raises StartupError for an invalid URL.
+    While there is a backup, or the store cannot be read, it keeps checking until the node receives metadata from other
+    controllers. Raises StartupError for an invalid URL.
     """
     try:
         location = parse_url(url)

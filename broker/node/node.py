@@ -21,8 +21,9 @@ controller, or both. Only a broker hosts partitions. On a node that is not a con
 
 Each started component immediately registers its shutdown step (`_down`), so a start that fails half way undoes itself.
 
-A fault (state that may no longer equal its log, or no usable log directory) sets `failed`; the node's owner then stops
-it. Counterpart: KafkaRaftServer, SharedServer, BrokerServer, ControllerServer.
+A fault sets `failed`, and the code that runs the node must then stop it. Faults are in-memory state that may no longer
+match its log, and the loss of all log directories. Counterpart: KafkaRaftServer, SharedServer, BrokerServer,
+ControllerServer.
 """
 
 from __future__ import annotations
@@ -129,7 +130,7 @@ class Node:
         self._config = config
         self._environment = environment
         self.failed = asyncio.Event()
-        """An event that is set when the node cannot continue. The node's owner must then stop it."""
+        """An event that is set when the node cannot continue. The code that started the node must then stop it."""
         self._given_security = security
         self.listeners = NodeListeners(config, lambda endpoint: self.security.incoming(endpoint))
         self._fault: BaseException | None = None
@@ -148,7 +149,7 @@ class Node:
         self.page = None if new_page is None else new_page(self)
         self.cluster_file = ClusterFileState(environment.clock)
         self.pending_startup: str | None = None
-        """The reason why a node that has started does not report itself ready yet, or None."""
+        """Why the node does not report itself ready yet although it has started, or None."""
         self._down = AsyncExitStack()
         self._down.callback(environment.executor.close)
 
@@ -382,7 +383,8 @@ class Node:
     async def _register(self, incarnation: Uuid, *, is_clean: bool) -> None:
         """Registers the broker with the controller, and reports which logs provably lost no records.
 
-        If a partition's only replica has lost records at the end of its log, the log then continues without them.
+        If this broker has the only replica of a partition, and that log has lost its last records, the loss is accepted
+        and the log continues without them.
         """
         broker = self.broker
         loader = self.quorum.loader
@@ -408,8 +410,8 @@ class Node:
         """Waits until the metadata contains the broker registration of this process (`incarnation`).
 
         Earlier metadata was meant for the broker's previous process, whose unsynced records may be lost. If the broker
-        resumed leading in those old leader epochs, it could write different records than its followers have for the
-        same epoch and offset.
+        resumed leading in those old leader epochs, it could write new records at offsets where its followers already
+        have other records with the same epoch.
 
         Raises RegistrationError or UnsupportedMetadataError.
         """
@@ -653,7 +655,8 @@ class Node:
         return None
 
     def _waits_for(self) -> str | None:
-        """Describes the event on other nodes that this node is waiting for, or returns None."""
+        """Describes what this node is waiting for from other nodes, such as "the controller to register it". Returns
+        None if it is not waiting."""
         if self._is_stopping or self._fault is not None:
             return None
         if self.quorum.raft.responsive_leader_id is None:

@@ -94,8 +94,10 @@ class NodeLogs:
         self.previous_broker_epoch = NO_EPOCH if epoch is None else epoch
 
     def _refuse_other_metadata_logs(self) -> None:
-        """Raises DirectoryError if a directory other than metadata.log.dir has a metadata log. This can happen when
-        log.dirs is reordered, and the node must not then start with new metadata beside the old.
+        """Raises DirectoryError if a directory other than metadata.log.dir has a metadata log.
+
+        This can happen when log.dirs is reordered. The node would otherwise start with a new, empty metadata log, and
+        ignore the existing one.
         """
         metadata_log_dir = self._config.metadata_log_dir
         for directory in self.directories.online:
@@ -144,8 +146,9 @@ class NodeLogs:
         self._open_segments.is_given_up = True
 
     async def close(self, broker_epoch: int) -> bool:
-        """Flushes and closes all logs, records a clean shutdown in `broker_epoch`, and releases the directory locks.
-        Returns whether every log was flushed.
+        """Flushes and closes all logs, and releases the directory locks. Returns whether every log was flushed.
+
+        It also writes the clean shutdown file, which records `broker_epoch`.
         """
         executor, directories = self.environment.executor, self.directories
         jobs = directories.begin_close(self.environment.clock.wall_ms())

@@ -64,10 +64,10 @@ class _SecuredListener:
         self.outgoing: Outgoing | None = None
         self.is_between_brokers = False
         self.load_controller_state: Callable[[dict[str, str]], TlsState | None] | None = None
-        """A function that loads the TLS keys and certificates for outgoing connections, if this node does not itself
-        accept connections on the listener.
+        """A function that loads the TLS keys and certificates with which this node connects to controllers.
 
-        It is set only for the listener through which the node reaches other controllers.
+        It is set only for the controller listener, and is needed if this node does not accept connections on that
+        listener itself.
         """
         self.controller_state: TlsState | None = None
         """The TLS keys and certificates with which the node connects to controllers."""
@@ -170,7 +170,8 @@ class NodeSecurity:
             secured.incoming.check(secured.incoming.tls_state, is_between_brokers=True)
 
     def _guard_controller_listener(self) -> None:
-        """Makes renewals check that this node still reaches the controllers. Apache Kafka has no such check."""
+        """Enables an extra check when certificates are reloaded: the new ones must still let this node connect to the
+        controllers. Apache Kafka has no such check."""
         if self.to_controllers.tls() is None or is_single_node(self._config):
             return
         secured = self._secured[self._config.controller_listener_names[0]]
@@ -181,9 +182,8 @@ class NodeSecurity:
         self._controller_listener = secured
 
     def voter_conditions(self) -> Conditions:
-        """Returns whether this node's certificate for connections to controllers has expired or is overdue for renewal,
-        as conditions to report to the quorum.
-        """
+        """Returns the warnings about this node's certificate that it reports to the quorum: whether the certificate for
+        connections to controllers has expired, or is overdue for renewal."""
         listener = self._controller_listener
         if listener is None or listener.overdue_ms >= self._now_ms():
             return ()
@@ -214,8 +214,9 @@ class NodeSecurity:
         return None if report is None else report.listener
 
     def _state_as_server(self, properties: dict[str, str]) -> TlsState | None:
-        """Loads the TLS state that the properties would give a server. Returns None if the stores suffice only for a
-        client, such as a trust store without a key.
+        """Loads the TLS keys and certificates in `properties` as a server would use them.
+
+        Returns None if they are enough only for a client, such as a trust store without a key.
         """
         from broker.security.tls_state import load_tls_state  # only needed with TLS
 

@@ -68,9 +68,8 @@ APPEND_LINGER: Final = "controller.quorum.append.linger.ms"
 Fault = Callable[[BaseException], None]
 
 CHECK_INTERVAL_S: Final = 0.2
-"""The interval at which a stopping node checks whether the quorum still has a majority. The first check is delayed as
-long, because most shutdowns finish sooner.
-"""
+"""The interval at which a stopping node checks whether the quorum still has a majority. The first check also waits this
+long, because most shutdowns finish sooner."""
 CONNECT_TIMEOUT_S: Final = 1.0
 
 IsRefused = Callable[[str, int, float], Awaitable[bool]]
@@ -294,7 +293,8 @@ class QuorumMember:
         return await self._scrubber.scrub()
 
     def check_generation(self, connection: Connection) -> None:
-        """Raises CloseConnectionError if the connection is from a node of another restore."""
+        """Raises CloseConnectionError if the connection is from a node whose data comes from a different backup restore
+        than this node's."""
         try:
             check_generation(self.generation(), connection.generation)
         except OtherGenerationError as error:
@@ -303,8 +303,10 @@ class QuorumMember:
             raise CloseConnectionError(f"{subject} {error}") from None
 
     def install_last_publishers(self) -> None:
-        """Installs the final publishers, so that the controller responds only after the rest of this node has the
-        change."""
+        """Installs the metadata publishers that must run last, such as the controller.
+
+        The controller then responds to a request only after the rest of this node has seen its change.
+        """
         last: list[Publisher] = [self.snapshots]
         if self._registrar is not None and self.controller is not None:
             last = [self._registrar, self._broker_monitor, self.snapshots, self.controller]

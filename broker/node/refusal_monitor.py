@@ -1,8 +1,8 @@
 """Records failed logins, denied requests and crashes in the table of refusals, and reports the entries whose cause
 still exists.
 
-Successful requests never reach the table. Instead, each report compares its rows with the current ACLs, limits and
-sessions.
+Successful requests are not recorded, so they cannot show that a cause has been fixed. Instead, each report checks the
+table's rows against the current ACLs, limits and sessions.
 """
 
 from __future__ import annotations
@@ -25,12 +25,12 @@ if TYPE_CHECKING:
     from broker.security.origin import Origin
 
 CRASH_PERIODS: Final = 4
-"""How long a crash stays relevant, in periods of the table of refusals. Older crashes are ignored."""
+"""How long a crash is reported, as a number of periods (`PERIOD_S` in `broker/environment/refusals.py`). Older crashes
+are ignored."""
 _REGISTRY_ADDRESS: Final = "127.0.0.1"
 _MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER", "GSSAPI")
-"""The SASL mechanism names that may be recorded. Other names are dropped, because anyone can send any text before a
-login.
-"""
+"""The SASL mechanism names that may be recorded for a failed login. Other names are not recorded, because an
+unauthenticated client can send arbitrary text."""
 _USES: Final = (Operation.READ, Operation.WRITE)
 
 
@@ -43,7 +43,9 @@ class RefusalMonitor:
     # Recording.
 
     def add_login(self, connection: Connection) -> None:
-        """Records a failed login. An unknown user name is not recorded, because it may be a password in the wrong
+        """Records a failed login.
+
+        The user name is left out if no such user exists, because it may be a password that was typed into the wrong
         field.
         """
         login = connection.login.authentication
@@ -89,8 +91,9 @@ class RefusalMonitor:
         return [each for each in rows if not self._is_solved(each, session_ages_s)]
 
     def report(self) -> list[Refusal]:
-        """Returns the unsolved refusals, with the ACLs and SCRAM details that explain them. Problems come first,
-        because a response drops the last rows if they do not fit.
+        """Returns the refusals whose cause still exists, with the ACLs and SCRAM details that explain them.
+
+        Refusals that count as problems come first, because the last rows are dropped if the response is too long.
         """
         rows = sorted(self.find_unsolved(), key=lambda each: not each.is_problem)
         return [
@@ -113,7 +116,8 @@ class RefusalMonitor:
         return {name: each.iterations for name, each in found.items() if each is not None}
 
     def _find_session_ages_s(self) -> dict[tuple[str, str], float]:
-        """Returns the age of the newest connection's login, by principal and address."""
+        """Returns the seconds since the login of each client's newest connection, keyed by (principal, client
+        address)."""
         now_s = self._node.clock.monotonic()
         connections = self._server.connections
         return {

@@ -1,4 +1,4 @@
-"""Keeps the file with which the next start proves that an unclean stop lost no acknowledged record.
+"""Keeps the run state file, with which a broker can prove after a crash that it lost no acknowledged record.
 
 From its logs alone, a broker cannot tell a harmless `kill -9` from a power failure that took their last records.
 Assuming a loss is safe, but aborts transactions and fences producers. So a running broker records two facts in each log
@@ -81,15 +81,12 @@ class RunState(msgspec.Struct, frozen=True, omit_defaults=True):
     page_cache_id: str | None
     synced: SyncedTopics
     damaged: tuple[TopicPartition, ...] = ()
-    """The logs in which an earlier start found that records were lost.
-
-    They are listed here because that start's recovery may have removed the evidence.
-    """
+    """The logs in which an earlier start found that records were lost. They are listed here because that start has
+    since repaired the logs, so the loss may no longer be visible in them."""
     pending: PendingRegistration | None = None
     crashes_ms: tuple[int, ...] = ()
-    """The times of the unclean starts since the last clean stop. They play no part in deciding which logs are
-    intact.
-    """
+    """The times of the starts after a crash, since the last clean shutdown. They are not used to decide which logs are
+    intact."""
 
 
 _NO_PROOF: Final = RunState(-1, None, SyncedTopics())
@@ -119,8 +116,10 @@ class RunStateFile:
         replicas: ReplicaManager,
         is_synced: Callable[[str], bool],
     ) -> None:
-        """Creates the manager of the file. `is_synced` says whether a topic is synced before each acknowledgement. For
-        a name that does not exist, it returns the default.
+        """Creates the manager of the file.
+
+        `is_synced` says whether a topic is synced before each acknowledgement. For a topic that does not exist, it must
+        return the default for new topics.
         """
         self._files = environment.files
         self._clock = environment.clock
@@ -144,8 +143,10 @@ class RunStateFile:
     async def prepare_load(self, clean_epoch: int) -> None:
         """Reads the previous run's files. Call this before the logs are loaded.
 
-        `clean_epoch` is the broker epoch of a clean stop, or else negative. Loading removes the marker file of a clean
-        stop, so this first stores an equivalent proof, in case the start is killed."""
+        `clean_epoch` is the broker epoch from the clean shutdown file, or negative if the last shutdown was not clean.
+        Loading the logs removes that file. So this first records the clean shutdown in the run state file, in case this
+        start is killed.
+        """
         if clean_epoch < 0:
             await self._executor.run(self._read_previous)
             if self._previous:  # A new or restored node has no such file.
@@ -213,9 +214,11 @@ class RunStateFile:
         return IntactLogs(states[0].broker_epoch, {key: frozenset(each) for key, each in intact.items()})
 
     def _pass_on(self, states: dict[LogDirectory, RunState], damaged: set[TopicPartition]) -> None:
-        """Stores the previous run's proof again, with the `damaged` logs excluded from it.
+        """Writes the previous run's state files again, with the `damaged` logs marked as having lost records.
 
-        The page cache ids stay as they were found. Storing the current ones would hide a reboot from the next start."""
+        The files keep the previous run's page cache ids. With the current ids, the next start could not tell that there
+        has been a reboot since that run.
+        """
 
         def after_recovery(directory: LogDirectory) -> RunState:
             pending = self._pending_registration(directory)
@@ -229,7 +232,10 @@ class RunStateFile:
         return PendingRegistration(self._incarnation, self._page_cache_id(directory))
 
     def _find_shortened_logs(self) -> set[TopicPartition]:
-        """Returns the logs that show signs of a loss, such as ending before a checkpoint. No proof applies to them."""
+        """Returns the logs that show signs of lost records, such as ending before their checkpoint.
+
+        These never count as intact, whatever the run state file says.
+        """
         logs = self._directories.logs
         found = {name for name, log in logs.items() if log.missing is not None} | self._directories.corrupt.keys()
         found |= {name for name, log in logs.items() if log.is_end_unknown}
@@ -313,15 +319,19 @@ class RunStateFile:
             self._task.cancel()
 
     def withdraw(self) -> asyncio.Future[None]:
-        """Removes the run state file for the rest of this run, after a clean shutdown or because a failed disk may have
-        dropped cached writes.
+        """Removes the run state file, and stops writing it for the rest of this run.
+
+        This is done after a clean shutdown, and when a disk fails, because the disk may have dropped cached writes.
         """
         self._is_withdrawn = True
         return self._executor.run(self._remove)
 
     def _remove(self) -> None:
-        """Removes the file wherever that is possible. A proof needs the files of all directories, so removing one is
-        enough if a failed disk refuses."""
+        """Removes the run state file from each log directory where that is possible.
+
+        It does not matter if the file stays on a failed disk. The next start trusts the files only if all directories
+        have one.
+        """
         for directory in (*self._directories.online, *self._directories.offline):
             with suppress(OSError):
                 self._files.remove(directory.file(RUN_STATE))

@@ -40,7 +40,7 @@ class Sample(NamedTuple):
 
 
 class LevelHistory:
-    """The recent usage samples of one resource, such as CPU or memory, from which saturation is detected. Pure."""
+    """The recent usage samples of one resource, such as CPU or memory, from which saturation is detected."""
 
     def __init__(self, high_level: float) -> None:
         self._high_level = high_level

@@ -36,8 +36,10 @@ def start_series(
     out_of_sync: OutOfSyncReplicas,
     is_ready: Callable[[], bool],
 ) -> SeriesRecorder:
-    """Starts recording the node's time series, and returns the recorder. The file operations of `environment` must
-    neither use the disk's reserved space nor count as evidence of a slow disk.
+    """Starts recording the node's time series, and returns the recorder.
+
+    Pass an `environment` with plain file operations: writing the series must not use the disk's reserved space, and
+    must not be timed to detect a slow disk.
     """
     services = broker.services
     config = services.config

@@ -81,8 +81,10 @@ def take_over(config: NodeConfig, files: Files, new_uuid: Callable[[], Uuid]) ->
 
 
 def _refuse_lost(files: Files, config: NodeConfig, name: str) -> None:
-    """Raises StartupError if the broker's data is missing, or if it has lost its metadata log since the migration. The
-    node must not restart from a stale snapshot of the cluster.
+    """Raises StartupError if the broker's data is missing, or if the node has lost its metadata log since the
+    migration.
+
+    In the second case, the node would otherwise start again from the migration's snapshot, which is out of date by now.
     """
     if not any(files.exists(f"{directory}/{META_PROPERTIES}") for directory in config.log_dirs):
         raise StartupError(

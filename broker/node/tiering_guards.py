@@ -1,4 +1,4 @@
-"""The conditions that the backup and `barnabas.read.only` put on changes to the tiered store."""
+"""Decides when the node may change the tiered store, given the state of the backup and `barnabas.read.only`."""
 
 from __future__ import annotations
 

@@ -7,9 +7,9 @@ SIGTERM, SIGINT and SIGHUP stop the node cleanly. Service managers often send se
 second count as one; a later one exits immediately (`stop_signals.py`). A separate thread writes the log
 (`broker/environment/output.py`), so a blocked log pipe does not stop the broker.
 
-A node formats its own directories only if it is the only voter, or if `CLUSTER_ID` names the cluster: two nodes that
-each form a cluster are worse than one that waits. It never starts a new cluster over topics that no metadata log knows
-(`broker/node/lost_metadata.py`), because they would all become strays.
+A node formats its own directories only if it is the only voter, or if `CLUSTER_ID` names the cluster. Otherwise it
+waits for the operator, because two nodes could each form a cluster of their own. It never starts a new cluster over
+topics that no metadata log knows (`broker/node/lost_metadata.py`), because they would all become strays.
 
 Startup is fast because it imports little and compiles nothing: message classes and compression libraries load on first
 use. `tests/features/clients/test_start.py` lists the modules that a ready node must not have loaded.

@@ -47,8 +47,11 @@ logger = logging.getLogger(__name__)
 
 COMMAND: Final = "apply-for-node"
 DELAYS_READINESS: Final = "BARNABAS_DELAYS_READINESS"
-"""The environment variable that marks the child process while readiness waits for the cluster file. The container
-image's health check looks for it, because there is no /readyz when metrics are off.
+"""The environment variable that is set in the child process while the node's readiness waits for the cluster file to be
+applied.
+
+The container image's health check looks for a process with this variable, because there is no /readyz when metrics are
+off.
 """
 RETRY_S: Final = 0.25
 RETRY_NEW_MAX_S: Final = 2.0
@@ -80,9 +83,8 @@ class ClusterFile:
         self._modified: dict[str, int | None] = {self._file: None}
         """The modification times of the file and its schemas at the last attempt."""
         self._compared: object = None
-        """The parts of the metadata that a cluster file can declare, as of the last attempt to apply the file or
-        compare it with the cluster.
-        """
+        """The metadata that a cluster file can declare, such as topics and ACLs, as it was when the file was last
+        applied or compared with the cluster. A change to it can trigger another comparison."""
         self._is_new = self._is_enabled and not _has_records(config, environment)
         """Whether the cluster is new and still waits for the cluster file to be applied.
 
@@ -159,11 +161,11 @@ class ClusterFile:
                 pause_s = 0.0  # Someone has edited the file, and probably applies it next.
 
     async def _until_outdated(self, report: ApplyReport) -> None:
-        """Waits until the cluster file must be compared with the cluster again. That is when the file is edited. If the
-        file is not fully applied, a metadata change or the timeout `RETRY_MAX_S` also ends the wait.
+        """Waits until the cluster file must be compared with the cluster again.
 
-        The time limit is needed because this broker may have no replica of the schema registry's topic, and so miss its
-        changes.
+        An edit of the file always ends the wait. If the file is not fully applied, so does a metadata change, or the
+        timeout `RETRY_MAX_S`. The timeout is needed to notice schema changes, because this broker may have no replica
+        of the schema registry's topic.
         """
         clock = self._environment.clock
         differs, expiry_s = _state_of(report) is not ApplyState.APPLIED, clock.monotonic() + RETRY_MAX_S

@@ -27,7 +27,7 @@ PARENT: Final = "BARNABAS_PARENT"
 class SignalAction(Enum):
     STOP = auto()
     SAME = auto()
-    """The signal is part of an earlier request."""
+    """Do nothing, because the signal only repeats a stop request that has just been received."""
     HURRY = auto()
     """Exit immediately, without a clean shutdown."""
 
@@ -70,10 +70,11 @@ def stop_signals() -> list[signal.Signals]:
 
 
 def leave_on_signals() -> None:
-    """Installs handlers that exit immediately on a stop signal, for the early phase of startup when nothing is open
-    yet.
+    """Installs handlers that exit immediately on a stop signal. They are for the early phase of startup, when nothing
+    has been opened yet.
 
-    The default action is not enough, because PID 1 in a container receives only signals for which it has a handler.
+    The signals' default action is not enough, because PID 1 in a container receives only signals for which it has a
+    handler.
     """
     for number in stop_signals():
         signal.signal(number, lambda *_: os._exit(0))

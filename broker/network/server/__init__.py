@@ -7,8 +7,8 @@ pending responses and unsent bytes per connection (`barnabas.connection.*`), the
 connection holds, also inside the TLS layer.
 
 Until a client is authenticated, it may use only the SASL APIs and ApiVersions, within a time limit
-(`handshake_queue.py`). Plaintext listeners pay nothing for this. In a storm of logins, `acceptor.py` empties the
-kernel's accept queue, and `handshake_queue.py` decides who goes first.
+(`handshake_queue.py`). These checks cost nothing on plaintext listeners. When many clients log in at once,
+`acceptor.py` empties the kernel's accept queue, and `handshake_queue.py` decides who goes first.
 
 Fetched records in the page cache are sent with `sendfile`; `mincore` checks the cache first, so nothing waits for the
 disk. Other data is read with `preadv(RWF_NOWAIT)` or, if the file system or Python lacks that, on a thread of the log

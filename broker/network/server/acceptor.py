@@ -1,9 +1,10 @@
 """Accepts new connections in batches.
 
-uvloop accepts one connection per listener and loop iteration, which on a busy node is some dozens per second. In a
-storm, the kernel's accept queue would then overflow: clients give up in it, and other nodes cannot connect at all. So
-whenever the loop accepts a connection, the acceptor takes those behind it too. The acceptor ignores errors, such as a
-lack of descriptors; the loop gets the same error on its next accept, and handles it.
+uvloop accepts one connection per listener and loop iteration, which on a busy node is some dozens per second. When many
+clients connect at once, the kernel's accept queue would then overflow. Clients would time out in that queue, and other
+nodes could not connect at all. So whenever the loop accepts a connection, the acceptor also accepts the connections
+queued behind it. The acceptor ignores errors, such as a lack of descriptors; the loop gets the same error on its next
+accept, and handles it.
 """
 
 from __future__ import annotations
@@ -20,7 +21,8 @@ BATCH_MAX: Final = 128
 that systems have by default.
 """
 UNOPENED_MIN: Final = 8
-"""The number of sockets that may be accepted ahead even when the server is at its limit and will just close them."""
+"""The minimum number of sockets that the acceptor may accept ahead of the server. It applies when the server is at its
+connection limit, and will only close them."""
 
 ProtocolFactory = Callable[[], asyncio.BaseProtocol]
 
@@ -34,7 +36,7 @@ class Acceptor:
         self._find_room = find_room
         self._unopened: set[asyncio.Task[None]] = set()
         self.behind_s = -math.inf
-        """When an accept queue last held more than a batch, and so may have overflowed."""
+        """The last time that an accept queue held more connections than one batch, and so may have overflowed."""
 
     def accept(self, bound: socket.socket, make: ProtocolFactory) -> asyncio.BaseProtocol:
         """Returns the protocol for the connection that the event loop has accepted on `bound`. Also accepts a batch of

@@ -1,8 +1,8 @@
 """The connection creation rate quota per IP address (KIP-612), from the metadata.
 
-A connection over the limit is accepted, ignored, and closed after the throttle time, because a client that is closed
-immediately would reconnect immediately. It is not counted. Counterpart: ConnectionQuotas, whose acceptor also delays
-the close.
+A connection over the limit is accepted, ignored, and closed after the throttle time. If it were closed immediately, the
+client would reconnect immediately. Such a connection does not count towards the rate. Counterpart: ConnectionQuotas,
+whose acceptor also delays the close.
 """
 
 from __future__ import annotations
@@ -59,7 +59,10 @@ class AddressQuota:
             self._apply_names()
 
     def _change_host(self, host: str, limit: float | None) -> bool:
-        """Applies a host's limit. Returns whether the host is a name that must be resolved."""
+        """Sets the connection rate limit of a host, or removes it for None.
+
+        Returns True if `host` is a name that still has to be resolved.
+        """
         try:
             (address,) = addresses_of(host, only_literal=True)
         except (OSError, UnicodeError):

@@ -33,9 +33,8 @@ class Admission:
 
     def __init__(self, handshakes: HandshakeQueue) -> None:
         self.state = ADMITTED
-        """The admission state. It starts as ADMITTED, because most connections never wait; the server calls `defer` for
-        the others before their first byte.
-        """
+        """The admission state. It starts as ADMITTED, because most connections never wait. For a connection that must
+        wait, the server calls `defer` before reading its first byte."""
         self._handshakes = handshakes
         self.queue_key: Hashable = None
         """The key of the queue in which the connection's TLS handshake waits."""

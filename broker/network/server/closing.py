@@ -1,4 +1,4 @@
-"""The states in which a connection ends. Pure.
+"""The states in which a connection ends. Does no I/O.
 
     OPEN --- the peer closes in good order ---> PEER_CLOSED --- its last request has taken effect ---> CLOSED
     OPEN --- the node refuses or stops -------> STOPPED ------- the last response is sent -----------> CLOSED
@@ -41,8 +41,9 @@ class Closing:
             self.state = PEER_CLOSED
 
     def stop(self) -> None:
-        """Moves an open connection to STOPPED. A connection in PEER_CLOSED keeps that state, because its peer is not
-        waiting for responses.
+        """Moves an open connection to STOPPED, the state in which it only sends its remaining responses.
+
+        A connection in PEER_CLOSED stays in that state, because its peer is not waiting for responses.
         """
         if self.state is OPEN:
             self.state = STOPPED

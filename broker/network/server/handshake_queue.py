@@ -24,8 +24,10 @@ TURN_S: Final = 0.005
 """The time spent on TLS handshakes per event loop iteration, when the loop has little else to do."""
 TURN_SHARE: Final = 0.25
 TURN_MAX_S: Final = 0.05
-"""The most time spent on TLS handshakes per event loop iteration. That time grows with the rest of the iteration,
-because a saturated node would otherwise admit hardly any client.
+"""The maximum time spent on TLS handshakes per event loop iteration.
+
+Up to this limit, handshakes get more time the longer the iteration's other work takes. Otherwise a saturated node would
+admit hardly any clients.
 """
 OVERLOAD_AFTER_S: Final = 1.0
 OLDEST_EVERY: Final = 4
@@ -44,7 +46,7 @@ class PendingConnection(Protocol):
 
 
 class _NewHandshakes:
-    """A queue of TLS handshakes that have not begun yet. Pure."""
+    """A queue of TLS handshakes that have not begun yet."""
 
     def __init__(self) -> None:
         self.queued_s: OrderedDict[Step, float] = OrderedDict()
@@ -80,8 +82,10 @@ class HandshakeQueue:
         self._schedule()
 
     def cancel(self, step: Step, queue_key: Hashable = None) -> None:
-        """Removes the queued handshake of a closed connection. It would otherwise waste a turn that is reserved for the
-        oldest client.
+        """Removes the queued handshake of a closed connection.
+
+        Under overload, only an occasional step goes to the oldest client in the queue, and it should not be wasted on a
+        closed connection.
         """
         if (queue := self._queues.get(queue_key)) is not None:
             queue.queued_s.pop(step, None)

@@ -11,18 +11,18 @@ from typing import Protocol
 TICK_S = 1.0
 SLOW_SENDER_GRACE_S = 30.0
 SLOW_SENDER_MIN_BYTES_PER_S = 2000
-"""The minimum rate at which a frame must arrive: after the grace period, and always while others wait for memory."""
+"""The minimum rate at which a request's bytes must arrive. It is enforced once a grace period is over, or from the
+start if other connections are waiting for request memory."""
 STALLED_S = 5.0
-"""How many seconds a sender may fall behind `SLOW_SENDER_MIN_BYTES_PER_S` while other connections wait for the memory
-of its request.
-"""
+"""How many seconds a sender may fall behind `SLOW_SENDER_MIN_BYTES_PER_S` while other connections are waiting for the
+memory that its request holds."""
 FAST_BYTES_PER_S = 1_000_000
 """The rate from which a sender counts as fast. While request memory is full, fast senders are read first."""
 _TOO_SLOW = "it is too slow, and others wait for its request's memory (queued.max.request.bytes)"
 
 
 class SenderPace:
-    """Measures how fast a request arrives, counting only the time in which the node reads from its sender. Pure."""
+    """Measures how fast a request arrives, counting only the time in which the node reads from its sender."""
 
     __slots__ = ("_behind_s", "_checked_bytes", "_counted_s", "_reading_since_s", "_uncounted_s", "is_slow")
 
@@ -43,8 +43,10 @@ class SenderPace:
         self._reading_since_s = now_s if is_reading else None
 
     def classify(self, now_s: float, arrived_bytes: int) -> None:
-        """Marks the sender as slow if it is below `FAST_BYTES_PER_S`. This needs at least one tick of reading, because
-        a shorter time says more about the node's load than about the sender.
+        """Marks the sender as slow if its request is arriving at less than `FAST_BYTES_PER_S`.
+
+        The node must have been reading for at least one timer tick. A shorter measurement says more about the node's
+        load than about the sender.
         """
         self.set_reading(self._reading_since_s is not None, now_s)
         reading_s = self._counted_s + min(self._uncounted_s, TICK_S)
@@ -63,8 +65,9 @@ class SenderPace:
 
     @property
     def is_stalled(self) -> bool:
-        """Whether the sender has fallen `STALLED_S` behind the minimum rate. Earlier bytes earn no credit, so a sender
-        that stops after a fast start is stalled too.
+        """Whether the sender has fallen `STALLED_S` seconds behind the minimum rate.
+
+        Being ahead of that rate earlier does not help, so a sender that stops after a fast start is stalled too.
         """
         return self._behind_s >= STALLED_S
 
@@ -103,8 +106,9 @@ class WatchedConnection(Protocol):
 class IdleWheel:
     """A timer wheel that closes idle connections.
 
-    Each connection is in the bucket of its earliest possible deadline. At that second it is closed, or moved to the
-    bucket of its real deadline. So a tick visits only the connections that are due.
+    Each bucket covers one second, and a connection is in the bucket of its earliest possible deadline. When that second
+    comes, the connection is closed if it is still idle. Otherwise it moves to the bucket of its new deadline. So a tick
+    visits only the connections that are due.
     """
 
     def __init__(self, max_idle_s: float | None, now_s: float) -> None:
@@ -135,8 +139,8 @@ class IdleWheel:
         """Closes each of `connections` that has been silent for `STALLED_S`. Pass only connections whose queued
         requests hold memory that others wait for.
 
-        Call this before `tick`. It then measures silence up to the previous tick, so that a stall of the node itself
-        does not count as the peer's silence.
+        Call this before `tick`, so that silence is measured only up to the previous tick. A stall of the node itself
+        then does not count as the peer's silence.
         """
         for each in connections:
             if self.now_s - each.last_active_s >= STALLED_S:

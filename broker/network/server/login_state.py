@@ -1,4 +1,4 @@
-"""The states of a connection's login. Pure; `login_steps.py` applies them to requests.
+"""The states of a connection's login. `login_steps.py` applies them to requests.
 
     TLS_HANDSHAKE ---> AUTHENTICATING ---> AUTHENTICATED or EXPIRING <---> REAUTHENTICATING
 

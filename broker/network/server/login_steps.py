@@ -1,7 +1,8 @@
-"""The steps of a login on a connection, for the SASL handlers and for the requests that come before a login ends.
+"""The steps of a connection's login. They are used by the SASL handlers, and for requests that arrive before the login
+is complete.
 
-These are functions, because an object that refers back to its connection would keep it until a garbage collection.
-`login_state.py` has the states. Counterpart: SaslServerAuthenticator.
+These are functions rather than methods of a login object. Such an object and its connection would refer to each other,
+and so stay in memory until a garbage collection. `login_state.py` has the states. Counterpart: SaslServerAuthenticator.
 """
 
 from __future__ import annotations
@@ -67,7 +68,10 @@ async def refuse_login(connection: Connection, reason: str, response: T) -> T:
 def run_login_step(
     connection: Connection, attempt: Callable[[], T | Coroutine[Any, Any, T]]
 ) -> T | Coroutine[Any, Any, T]:
-    """Returns the result of an authentication step. `attempt` is retried once after AuthenticationPendingError."""
+    """Runs one authentication step, `attempt`, and returns its result.
+
+    If it raises AuthenticationPendingError, the result is a coroutine that waits and then tries once more.
+    """
     from broker.security.mechanisms import AuthenticationPendingError  # only needed with TLS or SASL
 
     try:

@@ -6,9 +6,9 @@ loses the turn early: immediately if a fast sender waits, and after `TURN_S` if 
 keeps buffering meanwhile, so it loses little time. A sender counts as fast until it is measured to be slow.
 
 When a sender is interrupted, the bytes that it has sent beyond the limit stay in memory. All bytes beyond the limit
-together never exceed the maximum request size. Slow senders share half of that allowance, in the order in which they
-began to wait, and the first of them may always finish. If the sender with the turn needs more than is left, the
-connections of interrupted senders are closed, newest first.
+together never exceed the maximum request size. Slow senders share half of that allowance. They get it in the order in
+which they began to wait, and the first of them may always finish its request. If the sender with the turn needs more
+than is left of the allowance, the connections of interrupted senders are closed, newest first.
 """
 
 from __future__ import annotations
@@ -22,7 +22,8 @@ from broker.network.server.limits import FAST_BYTES_PER_S, SenderPace
 
 TURN_S: Final = 0.05
 SLOW_TURN_INTERVAL_S: Final = 5 * TURN_S
-"""The interval at which a slow sender gets an uninterrupted turn to be read, however many fast senders wait."""
+"""How often a slow sender may read beyond the full request memory without being interrupted, even if fast senders are
+waiting."""
 _LAST_READ_S: Final = 0.002
 
 
@@ -50,11 +51,13 @@ class LargeRequestReader(Protocol):
 class _Turn:
     reader: LargeRequestReader
     is_protected: bool
-    """Whether the turn cannot be interrupted, so that even a fast sender has to wait for its end."""
+    """Whether this reader keeps its permission to read beyond the memory limit for its full time, even if a fast sender
+    is waiting."""
     missing_bytes_min: int
-    """The value of `missing_bytes` down to which the reader may read in this turn.
+    """The limit of this reader's permission to read beyond the memory limit: it must stop when `missing_bytes` has
+    fallen to this value.
 
-    If it read more, the bytes held beyond the memory limit would exceed the maximum request size.
+    If it read more, the bytes that all readers hold beyond the limit would exceed the maximum request size.
     """
     checked_missing_bytes: int
     is_received: bool = False
@@ -71,9 +74,8 @@ class OverflowQueue:
         self._is_memory_full = False
         self._turn: _Turn | None = None
         self._missing_at_first: dict[LargeRequestReader, int] = {}
-        """The bytes that each reader was missing before its first turn. It covers the readers that are slow or have had
-        a turn.
-        """
+        """For each reader, how many bytes of its request were missing before it was first allowed to read beyond the
+        memory limit. Slow readers also have an entry while they wait for that."""
         self._slow_turn_due_s = 0.0
         self._timer: asyncio.TimerHandle | None = None
 
@@ -87,8 +89,8 @@ class OverflowQueue:
     def on_memory_free(self, free_bytes: float) -> None:
         """Resumes as many waiting readers as can finish their requests within `free_bytes`.
 
-        Resuming all at once would fill the memory with incomplete requests. A timer resumes the remaining readers
-        later, in case the resumed ones receive nothing.
+        Resuming all at once would fill the memory with incomplete requests. In case the resumed readers receive
+        nothing, a timer later resumes the remaining ones.
         """
         self._is_memory_full, self._turn = False, None
         self._missing_at_first.clear()
@@ -127,7 +129,10 @@ class OverflowQueue:
             self._turn.is_received = True
 
     def on_released(self, reader: LargeRequestReader) -> None:
-        """Records that the reader's complete requests have left memory, which ends its turn."""
+        """Records that the reader's complete requests have been freed.
+
+        This ends its permission to read beyond the memory limit, if it had it.
+        """
         if self._turn is not None and self._turn.reader is reader and self._turn.is_received:
             self._turn = None
             self._pass_turn()
@@ -138,8 +143,9 @@ class OverflowQueue:
         return turn.reader.pace.is_slow and not (turn.is_protected or turn.is_received)
 
     def _pass_turn(self) -> None:
-        """Lets the next eligible waiting reader read beyond the memory limit. The reader that had the turn then
-        waits.
+        """Passes the permission to read beyond the memory limit to the next eligible waiting reader.
+
+        The reader that had the permission goes back to waiting.
         """
         now_s = self._monotonic()
         is_slow_due = now_s >= self._slow_turn_due_s
@@ -164,9 +170,9 @@ class OverflowQueue:
         self._on_waiting()
 
     def _find_slow_reader(self) -> LargeRequestReader | None:
-        """Returns the longest-waiting slow reader that may get a turn, or None.
+        """Returns the slow reader that has waited longest and may now read beyond the memory limit, or None.
 
-        Its request must fit into the memory that slow readers may use beyond the limit.
+        A reader qualifies only if its request fits into the extra memory that slow readers may use.
         """
         slow = [each for each in self.waiting if each.pace.is_slow]
         if not slow:

@@ -2,8 +2,8 @@
 
 A probe connects, and closes without sending anything (`broker/cluster/peer_probes.py`). It cannot be recognized by its
 address, which it may share with a proxy or a client. So every new connection is held here until its first bytes arrive.
-To keep this from bypassing the server's limits, a silent connection is handed to the server after a moment, and new
-connections are handed over at once while many are held.
+Holding connections must not become a way around the server's limits. So a silent connection is handed to the server
+after a moment, and if many are already held, new ones are handed over at once.
 """
 
 from __future__ import annotations

@@ -17,7 +17,8 @@ from types import MappingProxyType
 from typing import Final, Generic, NamedTuple, Protocol, TypeVar
 
 TURN_WAIT_MAX_S: Final = 30.0
-"""The longest delay of a connection: the clients' default `request.timeout.ms`."""
+"""The longest time that the rate limit may delay a new connection. It equals the clients' default
+`request.timeout.ms`."""
 WAITING_MAX: Final = 4096
 NO_LIMIT: Final = -1
 
@@ -78,7 +79,7 @@ class ConnectionQuota(Generic[G]):
 
     @property
     def room(self) -> int:
-        """The number of further connections that may be admitted or wait."""
+        """The number of further connections that the server can take, either admitted or waiting for admission."""
         limits = self.limits
         return max(limits.max_connections - self.count, 0) + limits.max_waiting - self.waiting
 
@@ -158,7 +159,11 @@ class ConnectionQuota(Generic[G]):
 
     @property
     def excess(self) -> int:
-        """The number of connections over the limit, after brokers connected or the limit was lowered."""
+        """The number of admitted connections above `max.connections`.
+
+        It can be positive after the limit was lowered, or because connections on the inter-broker listener are admitted
+        regardless.
+        """
         limit = self.limits.max_connections
         return max(self.count - limit, 0) if limit >= 0 else 0
 
@@ -176,14 +181,18 @@ class ConnectionQuota(Generic[G]):
 
 
 class RateLimiter:
-    """Allows a burst of one second's worth, then spaces events evenly."""
+    """A rate limiter that allows a burst of as many events as the rate permits per second, and then spaces further
+    events evenly."""
 
     def __init__(self) -> None:
         self._next_s = 0.0
 
     def delay_s(self, rate: int, now_s: float) -> float:
-        """Reserves the next slot and returns its delay. A rate of 0 allows one per second, like Kafka's longest
-        delay."""
+        """Reserves a time for the next event, and returns the delay until then. The delay is infinite, and nothing is
+        reserved, if it would exceed `TURN_WAIT_MAX_S`.
+
+        A `rate` of 0 is treated as one per second, because Kafka never delays a connection for longer.
+        """
         rate = max(rate, 1)
         turn_s = max(self._next_s, now_s - 1.0 + 1.0 / rate)
         if turn_s - now_s > TURN_WAIT_MAX_S:

@@ -64,9 +64,8 @@ class Reader:
         self.is_receiving = False
         """Whether a request has partly arrived. `pace` then measures how fast it arrives."""
         self.is_receiving_large = False
-        """Whether the incomplete request is large, and the connection has begun to read it. Only a lack of request
-        memory can then pause the reading.
-        """
+        """Whether the connection has begun to read a large request that is not complete yet. While this is true,
+        reading is paused only if request memory runs out."""
         self.pace = SenderPace()
 
     def open(self, owner: ReaderOwner, transport: asyncio.Transport) -> None:
@@ -80,7 +79,7 @@ class Reader:
         self.charge()
 
     def close(self) -> None:
-        """Releases all input but the requests that handlers still hold."""
+        """Frees all of the connection's input, except for the requests that handlers still hold."""
         self._owner = self._transport = None
         self.queued_bytes = self.tls_bytes = 0
         self.stop()
@@ -94,7 +93,11 @@ class Reader:
     # Frames.
 
     def buffer(self) -> memoryview:
-        """Returns the buffer for the next read. It is small if memory is full, and the bytes may have to wait."""
+        """Returns the buffer for the next read from the socket.
+
+        While request memory is full the buffer is small, because the bytes that are read may have to stay in memory for
+        a while.
+        """
         receiver, pool = self._receiver, self.pool
         if pool.is_exhausted:
             is_small = receiver.has_partial and 0 < receiver.announced_bytes <= pool.small_request_bytes
@@ -197,8 +200,9 @@ class Reader:
 
     @property
     def arrived_bytes(self) -> int:
-        """The bytes of the incomplete request that have arrived. Partial TLS records count too, because a slow sender
-        needs seconds for one.
+        """The number of bytes of the incomplete request that have arrived.
+
+        Bytes of an incomplete TLS record count too, because a slow sender may need seconds for a single record.
         """
         return self._receiver.partial_bytes + self.tls_bytes
 

@@ -31,8 +31,11 @@ _HTTP_RESPONSE = b"HTTP"
 
 
 def _other_protocol(size: int) -> str | None:
-    """Returns an error message if a frame's size prefix is really the start of TLS or HTTP, otherwise None. That means
-    that one side has the wrong port.
+    """Detects a peer that speaks TLS or HTTP instead of the Kafka protocol, which means that one side has the wrong
+    port.
+
+    `size` is the peer's first four bytes, read as a frame size. Returns an error message, or None if they look like
+    neither protocol.
     """
     first = _SIZE.pack(size)
     if first.startswith(_TLS_HANDSHAKE):
@@ -133,7 +136,7 @@ class Receiver:
         return frame
 
     def trim(self) -> int:
-        """Frees the part of the frame's buffer that no bytes have arrived for, and returns that part's size."""
+        """Shrinks the incomplete frame's buffer to the bytes that have arrived. Returns the number of bytes freed."""
         if self._frame is None or not self.has_room:
             return 0
         # A copy, because the transport may still have a view of the buffer.
@@ -147,8 +150,8 @@ class Receiver:
         self.has_partial = self.has_room = False
 
     def only_frame(self, count: int) -> memoryview | None:
-        """Returns a view of the frame if exactly one arrived, which is the common case. The next read on any connection
-        overwrites it.
+        """Returns a view of the frame if the `count` bytes just read are exactly one frame, which is the common case.
+        The view is valid only until the next read on any connection.
 
         If the result is None, call `received`. Do not call this method while a frame is incomplete.
         """

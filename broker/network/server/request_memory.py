@@ -5,9 +5,9 @@ requests take turns (`overflow.py`), so half-received requests cannot deadlock, 
 through. Small requests wait only for the earlier requests of their own connection.
 
 While half of the memory is free, a frame's buffer may be larger than the bytes that have arrived, which saves copies.
-Such spare bytes are charged too, and are given up before anybody has to wait.
+These spare bytes are charged too, and are freed before any connection has to wait for memory.
 
-Counterpart: MemoryPool, which has no limit by default, and makes all requests wait.
+Counterpart: MemoryPool. It has no limit by default, and when it is full, all requests wait.
 """
 
 from __future__ import annotations
@@ -42,9 +42,11 @@ NODE_APIS: Final = frozenset(
         apis.BARNABAS_BACKUP,
     }
 )
-"""The APIs that brokers send to each other, which have their own memory pool. Produce requests wait for these requests,
-for example for replication. So these requests must not wait for memory that producers hold. They are identified by API,
-because nodes and clients may share a listener and a principal.
+"""The APIs that brokers send to each other. Their requests have a separate pool of request memory.
+
+Produce requests hold memory while they wait for these requests, for example for a follower's fetch. With a shared pool,
+the two could deadlock. The requests are identified by API, because nodes and clients may share a listener and a
+principal.
 """
 
 

@@ -10,9 +10,8 @@ from __future__ import annotations
 from typing import Final
 
 WINDOW_BYTES_MIN: Final = 1536 * 1024
-"""The lowest limit for a connection's unanswered bytes. It admits two requests of the usual largest size, so that one
-arrives while the other is synced.
-"""
+"""The lowest limit on the bytes of a connection's unanswered requests. It has room for two requests of the usual
+maximum size, so that one can arrive while the other is being synced."""
 WINDOW_BYTES_MAX: Final = 16 << 20
 QUICK_RESPONSE_S: Final = 0.1
 COUNTED_BYTES_MIN: Final = 16 * 1024

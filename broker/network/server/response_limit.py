@@ -1,11 +1,12 @@
-"""Limits a consumer's fetch responses to the bytes that its link delivers in two seconds. Pure.
+"""Limits a consumer's fetch responses to the number of bytes that its network link can deliver in two seconds.
 
 Clients allow responses of 50 MB, and repeat a request whose whole response does not arrive within their timeout. So on
 a slow link they would download the same records forever. A distant consumer begins with a small limit, which grows with
 each response that arrives quickly. Kafka has no counterpart.
 
-Only the link may lower the limit. Many consumers do not read their socket while they process a batch, so that time is
-not counted. If such a pause exceeds their request timeout, they reconnect, and keep their limit (`PausedConsumers`).
+Only a slow link should lower the limit, not a slow application. Many consumers do not read their socket while they
+process a batch, so that time is not counted. If such a pause exceeds their request timeout, they reconnect, and keep
+their limit (`PausedConsumers`).
 """
 
 from __future__ import annotations
@@ -28,12 +29,14 @@ GROWTH_MAX: Final = 8
 many links let a burst pass above their rate.
 """
 DELAYED_ACK_S: Final = 0.04
-"""The TCP delayed-ACK time of a receiver that is not reading. It makes the round trip look longer, so it is
-subtracted.
-"""
+"""How long a receiver that is not reading delays its TCP acknowledgements. The delay makes the measured round trip look
+longer, so it is subtracted."""
 UNDERESTIMATE_MAX: Final = 3
-"""The largest factor by which subtracting `DELAYED_ACK_S` may shorten the measured round trip. The delay may really
-come from the link, and a response then takes up to this many times `RESPONSE_S`.
+"""Limits the correction for delayed TCP acknowledgements: subtracting `DELAYED_ACK_S` may shorten the measured round
+trip by at most this factor.
+
+The delay may really come from the network link. A response then takes at most this many times longer than the target,
+`RESPONSE_S`.
 """
 PAUSE_S: Final = 2.0
 """How long a consumer must be idle to count as paused. Time spent transferring a response does not count as idle.
@@ -50,11 +53,12 @@ def is_near(info: TcpInfo) -> bool:
 
 
 def _estimate_transfer_s(before: TcpInfo, after: TcpInfo) -> float:
-    """Returns the time that the link needed for the bytes between two samples, without the receiver's pauses.
+    """Estimates how long the network needed to transfer the bytes sent between two samples, not counting time in which
+    the receiver had stopped reading.
 
-    A pause shows as time with a full TCP receive window. But a small window on a link with high latency is often full
-    too. So time with a full window counts as transfer time up to what the bytes would need at one window per round
-    trip, and only the rest is subtracted.
+    A receiver that stops reading shows up as time with a full TCP receive window. But a small window on a high-latency
+    link is often full even while the receiver reads. So this computes how long the bytes would take at one window per
+    round trip. Only the full-window time beyond that is treated as a pause.
     """
     size, busy_s = after.acked_bytes - before.acked_bytes, after.busy_s - before.busy_s
     window_full_s = after.window_full_s - before.window_full_s
@@ -97,9 +101,9 @@ class ResponseLimit:
         """Whether the consumer's next connection may inherit this limit, because this one closed while the consumer was
         paused. `info` has the TCP statistics at the close.
 
-        The limit is not inherited if the last transfer was too slow for it, because the client may have timed out on a
-        link that has become slower. It is also not inherited if no response has been delivered under it yet: behind a
-        proxy, a slow link looks like a pause.
+        There are two exceptions. The first is a last transfer that was too slow for this limit: the client may have
+        timed out because its link has become slower. The second is a limit under which no response has been delivered
+        yet, because behind a proxy, a slow link looks like a pause.
         """
         size, transfer_s = info.acked_bytes - self._last.acked_bytes, _estimate_transfer_s(self._last, info)
         fits_link = transfer_s <= RESPONSE_S or size * RESPONSE_S / transfer_s >= self.max_bytes
@@ -111,9 +115,8 @@ class PausedConsumers:
 
     def __init__(self) -> None:
         self._limits: dict[Hashable, list[tuple[int, float]]] = {}
-        """The saved limits of each consumer, with the times at which the connections closed. There can be several,
-        because the consumers on one machine often have the same client id.
-        """
+        """For each consumer, its saved response size limits, each with the time when its connection closed. There can
+        be several, because the consumers on one machine often have the same client id."""
         self._count = 0
 
     def on_closed(self, limit: ResponseLimit, info: TcpInfo | None, now_s: float) -> None:

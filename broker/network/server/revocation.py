@@ -1,6 +1,6 @@
 """Closes the connections whose SCRAM password or delegation token has been deleted or replaced.
 
-The change of the metadata triggers that, so requests cost nothing more. Apache Kafka keeps such connections open, as
+This is triggered by the metadata change, so it adds no check to requests. Apache Kafka keeps such connections open, as
 does a node without `barnabas.sasl.revocation.enable`.
 """
 
@@ -17,9 +17,8 @@ from broker.network.server.listeners import Server
 from broker.security.mechanisms import UsedCredential
 
 GRACE_S: Final = 2.0
-"""How long started requests may take to complete before a revoked connection is closed. One of them may be the user's
-change of its own password.
-"""
+"""How long requests in progress may take to complete before a connection with a revoked credential is closed. One of
+those requests may be the very one with which the user changed their password."""
 
 
 class RevocationPublisher:

@@ -1,4 +1,7 @@
-"""Estimates each user's share of the node's resources. Requests pay for this only while a sample is being taken."""
+"""Estimates each user's share of the node's resources.
+
+Requests are measured only while a sample is being taken, so there is no overhead at other times.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,8 @@ OTHER_USERS: Final = "other users"
 SAMPLED_REQUESTS: Final = 500
 NS_PER_REQUEST: Final = 20_000
 NS_PER_BYTE: Final = 1
-"""With NS_PER_REQUEST, a rough estimate of the CPU time for the socket and TLS, which is spent outside the handler."""
+"""The estimated CPU time per byte that the socket and TLS use, in nanoseconds. This time is spent outside the handler,
+so it cannot be measured. NS_PER_REQUEST is the fixed part of the estimate."""
 
 
 class UserCounts:
@@ -35,7 +39,10 @@ class UserCounts:
 
 
 class RequestSampler:
-    """Measures the CPU time of a server's next requests. A connection reads `left_count` for each request."""
+    """Measures the CPU time of a sample of a server's requests, by user.
+
+    Connections check `left_count` for each request, to see whether a sample is being taken.
+    """
 
     __slots__ = ("cpu_ns", "left_count")
 
