@@ -5,12 +5,12 @@ The controllers use it to elect a leader and replicate the metadata log; brokers
 is on disk before a vote or an epoch is sent, and the log is synced before its end offset counts. `driver.py` performs
 the effects. Only `driver.py`, `syncing.py` and `listeners.py` use asyncio.
 
-Syncs are batched (group commit): one runs at a time, and the next covers all appends since. In a quorum of one, the
-NoOpRecord of an idle controller waits up to five seconds to share another sync.
+Syncs are batched (group commit): one runs at a time, and the next covers all appends since. In a quorum of one, an idle
+controller's NoOpRecord does not start a sync at once. It waits up to five seconds for one that other records need.
 
-A removed voter can still start an election until it knows that its removal is committed. This matters if it is the only
-node with the record of its removal: its log is then the longest, and no other node can win. An Apache Kafka quorum is
-stuck in that case.
+A removed voter can still start an election until it knows that its removal is committed. This matters if no other node
+has the record of its removal yet. The removed voter's log is then the longest, so no other node can win. An Apache
+Kafka quorum is stuck in that case.
 
 `tests/unit/raft` runs quorums of one to five members under random faults and checks Raft's guarantees. Planted bugs
 show that these checks can fail.

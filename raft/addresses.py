@@ -1,4 +1,4 @@
-"""Member addresses that come from outside the log, and are tried before the ones in the voter set.
+"""Addresses of quorum members that come from outside the metadata log, and are tried before those in the voter set.
 
 A voter announces a new address with UpdateRaftVoter, which needs an elected leader. If all voters restart with new
 addresses at once, they need addresses from elsewhere to elect one. Apache Kafka has no counterpart.
@@ -14,7 +14,8 @@ from raft.voters import Address, Node
 class AddressBook:
     """Extra addresses of quorum members, tried before the addresses in the voter set.
 
-    Either address of a member may be out of date, so after a failed request the next request goes to the other address.
+    A member may then have two addresses, and either may be out of date. So after a failed request, the next request
+    goes to the other address.
     """
 
     def __init__(self) -> None:
@@ -26,8 +27,10 @@ class AddressBook:
         self._addresses = dict(addresses)
 
     def resolve(self, node: Node) -> Node:
-        """Returns the node with the address to try next. This is the address book's address, unless the last request to
-        it failed."""
+        """Returns `node` with the address to try next.
+
+        That is its extra address from this address book, unless there is none or the last request to it failed.
+        """
         address = self._addresses.get(node.id)
         return node if address is None or node.id in self._failed else Node(node.id, *address)
 

@@ -1,8 +1,8 @@
 """The two states of a node that runs for election, and their vote count.
 
-Prospective asks whether it would win without raising the epoch (pre-vote, KIP-996), so that a partitioned member does
-not disrupt a healthy quorum when it returns. Candidate has raised the epoch and durably voted for itself. Counterparts
-in Kafka: EpochElection, ProspectiveState, CandidateState.
+A Prospective node asks the voters whether it would win, without raising the epoch (pre-vote, KIP-996). So a member that
+returns after a network partition does not disrupt a healthy quorum. A Candidate has raised the epoch and durably voted
+for itself. Counterparts in Kafka: EpochElection, ProspectiveState, CandidateState.
 """
 
 from __future__ import annotations

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 EPOCH_MAX: Final = 2**31 - 2**20
 """The highest epoch that is accepted in a request.
 
-Elections alone never reach it, and a higher epoch would leave too little room for further elections.
+Normal elections never reach it. A higher epoch would leave too few 32-bit values for further elections.
 """
 
 
@@ -25,7 +25,7 @@ def is_wrong_cluster(quorum: Quorum, cluster_id: str | None) -> bool:
 
 
 def check_voter_request(quorum: Quorum, sender_id: int, epoch: int) -> ErrorCode:
-    """Checks a request that establishes leadership: Vote, BeginQuorumEpoch or EndQuorumEpoch."""
+    """Validates the sender and epoch of a Vote, BeginQuorumEpoch or EndQuorumEpoch request."""
     if epoch < quorum.epoch:
         return ErrorCode.FENCED_LEADER_EPOCH
     return ErrorCode.INVALID_REQUEST if sender_id < 0 or epoch > EPOCH_MAX else ErrorCode.NONE
@@ -43,7 +43,10 @@ def check_leader_request(quorum: Quorum, epoch: int) -> ErrorCode:
 
 
 def is_intended_here(quorum: Quorum, key: ReplicaKey) -> bool:
-    """Whether a request is addressed to this node and directory. A negative id matches any receiver."""
+    """Whether `key`, the receiver that a request names, is this node with its directory.
+
+    A negative node id matches any receiver.
+    """
     return key.id < 0 or (key.id == quorum.config.node_id and key.matches(quorum.config.replica_key))
 
 

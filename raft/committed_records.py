@@ -5,10 +5,10 @@ break that by adding empty voters to the configuration, or by restoring old copi
 has two histories of metadata. Only the operator knows which is right, so the member stops with its log unchanged.
 Apache Kafka truncates.
 
-If the records that the leader lacks change no metadata (such as NoOpRecords), they are truncated anyway. The driver
-inspects them only when a leader lacks them.
+There is one exception: records that change no metadata, such as NoOpRecords, may be truncated. The driver reads the
+records to check this only when a leader lacks them.
 
-Observers stop too. They never lead, but their partitions hold records that would not match the other history's
+Observers stop too, although they never lead the quorum. The data in their partitions would not match the leader's
 metadata.
 """
 
@@ -36,10 +36,10 @@ def check_truncation(config: QuorumConfig, leader_id: int | None, offset: int, h
 
 
 def check_same_history(config: QuorumConfig, leader_id: int, end_offset: int, leader_offset: int) -> None:
-    """Raises QuorumInvariantError if this node's log and the leader's do not descend from the same run of `barnabas
-    keep-history`.
+    """Raises QuorumInvariantError if this node's log and the leader's belong to different metadata histories.
 
-    Adopting the leader's metadata would leave this node's partitions with the records of another history.
+    Each run of `barnabas keep-history` starts a new history. If this node adopted the leader's metadata, the data in
+    its partitions would no longer match that metadata.
     """
     if end_offset == 0 or is_same_history(end_offset, leader_offset):
         return
@@ -75,8 +75,11 @@ def format_command(config: QuorumConfig, kept_id: int | None) -> str:
 
 
 def check_added_voters(config: QuorumConfig, membership: Membership, election: ElectionState | None) -> None:
-    """Raises QuorumInvariantError if the voters that were added to controller.quorum.voters since the last run could
-    elect a leader by themselves. Call this only for a member that has metadata."""
+    """Raises QuorumInvariantError if controller.quorum.voters has gained too many voters since the last run.
+
+    If the added voters are a majority, they could elect a leader that lacks the existing metadata. Call this only for a
+    member that has metadata.
+    """
     if membership.kraft_version == 0:
         former = [] if election is None else list(election.voter_ids)
     else:

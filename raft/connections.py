@@ -31,7 +31,10 @@ class _State(Enum):
 
 @dataclass(slots=True)
 class _Connection:
-    """A peer's pending request or backoff. The request times out, or the backoff ends, at `until_ms`."""
+    """The state of a peer that has a request in flight or is in backoff.
+
+    At `until_ms`, the request times out or the backoff ends.
+    """
 
     state: _State
     until_ms: float
@@ -69,7 +72,10 @@ class RequestManager:
             self._bootstrap_servers = [*(each for each in self._bootstrap_servers if each.id != server.id), server]
 
     def set_voters(self, voters: Sequence[Node]) -> None:
-        """Sets the voters to contact in addition to the bootstrap servers, which may all have been retired."""
+        """Sets the voters to contact in addition to the bootstrap servers.
+
+        They are needed because all bootstrap servers may have been retired.
+        """
         self._voters = voters
 
     def _list_servers(self) -> list[Node]:
@@ -120,7 +126,7 @@ class RequestManager:
         return connection is not None and connection.state is _State.AWAITING_RESPONSE and connection.is_over(now_ms)
 
     def ready_at(self, node: Node, now_ms: float) -> float:
-        """Returns when the next request may go to the node, if nothing happens before."""
+        """Returns the time from which the next request may be sent to the node. A response can make that earlier."""
         connection = self._connections.get(node.id)
         return now_ms if connection is None else max(now_ms, connection.until_ms)
 
@@ -143,7 +149,7 @@ class RequestManager:
         return next((node for node in servers if self.is_ready(node, now_ms)), None)
 
     def bootstrap_server_at(self, now_ms: float) -> float:
-        """Returns when a bootstrap server can be asked, if nothing happens before."""
+        """Returns the time from which a request may be sent to a bootstrap server. A response can make that earlier."""
         servers = self._list_servers()
         if not servers:
             return INFINITY

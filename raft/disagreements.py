@@ -60,9 +60,10 @@ def on_refusal(quorum: Quorum, node: Node, code: int) -> bool:
 
 
 def on_older_epoch(quorum: Quorum, node: Node, epoch: int) -> bool:
-    """Reports a peer that responded with an older epoch than this node's. Returns False, so that the caller backs off.
+    """Logs that a peer responded with an older epoch than this node's. Returns False, so that the caller backs off.
 
-    If the peer belongs to this quorum at all, it learns of the newer epoch through an election.
+    Nothing else needs to be done: if the peer belongs to this quorum, it will learn the newer epoch through an
+    election.
     """
     _report_refusal(
         quorum,
@@ -81,7 +82,7 @@ def on_accepted(quorum: Quorum, node: Node) -> None:
 
 
 def on_misdirected(quorum: Quorum, sender_id: int, meant: ReplicaKey) -> None:
-    """Reports a controller whose request is addressed to a different replica."""
+    """Logs that a controller has sent this node a request that was meant for a different replica."""
     config = quorum.config
     if meant.id != config.node_id:
         cause = f"mistakes this node for controller {meant.id}, but it is node {config.node_id}"

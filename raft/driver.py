@@ -104,11 +104,10 @@ COMMITTED_SYNC_PAUSE_S = 0.5
 NO_SPACE_RETRY_S = 0.5
 SENT_OFFSETS_KEPT = 32
 QUEUED_EFFECTS_MAX = 1000
-"""The number of queued effects at which a member that is not the leader pauses: it rejects requests and stops its
-timers.
+"""How many effects may be queued before a non-leader member pauses: it then rejects requests and stops its timers.
 
-Effects pile up while the disk hangs or is full, which may last for days. To the other members, this looks like a paused
-process.
+Effects pile up while the disk hangs or is full, which may last for days. To the other members, the paused member looks
+like a frozen process.
 """
 
 
@@ -118,8 +117,11 @@ class Clock(Protocol):
 
 
 class Transport(Protocol):
-    """Sends requests to the other members. The transport picks the version, and raises UnsupportedVersionError if no
-    version of the peer can carry the request. Any other failure is an OSError, a TimeoutError or an ApiError."""
+    """Sends Raft requests to the other members.
+
+    The transport picks the API version. It raises UnsupportedVersionError if the peer supports no version that can
+    carry the request. Any other failure is an OSError, a TimeoutError or an ApiError.
+    """
 
     def send(self, node: Node, request: Message) -> Awaitable[Message]: ...
 
@@ -192,9 +194,9 @@ class RaftDriver:
         self._timer_at_ms = INFINITY
         self._cleaner: asyncio.TimerHandle | None = None
         self._unawaited: set[int] = set()
-        """Base offsets of pending batches that no request waits for, and that therefore need no immediate sync.
+        """The base offsets of the uncommitted batches that no request waits for, which need no immediate sync.
 
-        These are the NoOpRecords of an idle controller in a quorum of one.
+        These batches are the NoOpRecords of an idle controller in a quorum of one.
         """
         # For metrics: entries appended as leader, and their commit latency.
         self._uncommitted: deque[tuple[int, float]] = deque()
@@ -210,8 +212,9 @@ class RaftDriver:
         self._is_closed = False
         self._is_syncing_committed = False
         self.suspects_damage = asyncio.Event()
-        """An event that is set when this node's log or snapshot may be damaged, which can keep another member from
-        catching up.
+        """An event that is set when this node's log or snapshot may be damaged.
+
+        Such damage can keep another member from catching up.
         """
         self._sent_offsets: deque[int] = deque(maxlen=SENT_OFFSETS_KEPT)
 
@@ -246,8 +249,8 @@ class RaftDriver:
     async def close(self, timeout_ms: float | None = None, nobody_left: asyncio.Future[None] | None = None) -> None:
         """Hands over leadership if possible, syncs the log, and stops the driver.
 
-        After a fault, the handover and the sync are skipped. `nobody_left` is a future that completes when no other
-        voter is left to take over, which ends the wait for a handover.
+        After a fatal error, the handover and the sync are skipped. `nobody_left` is a future that completes when no
+        other voter is left to take over. The driver then stops waiting for a handover.
         """
         if self._is_closed:
             return
@@ -330,7 +333,7 @@ class RaftDriver:
         """The leader's id, or None if there is no leader or it has been silent for longer than the fetch timeout.
 
         In contrast, `leader_and_epoch` may name a dead leader, because a voter that cannot win an election goes back to
-        its last known leader.
+        following its last known leader.
         """
         leader_id = self.leader_and_epoch.leader_id
         is_silent = self.leader_silence_s * 1000 > self.config.fetch_timeout_ms
@@ -475,7 +478,7 @@ class RaftDriver:
     def force_sole_voter(self, lost: Iterable[ReplicaKey]) -> None:
         """Makes this node the only voter, provided that `lost` lists all other voters.
 
-        The caller must be certain that their disks are permanently lost.
+        The caller must be certain that the disks of the `lost` voters are gone permanently.
         """
         self._step(VotersLost(frozenset(lost)))
 
@@ -523,7 +526,8 @@ class RaftDriver:
     async def _freeze_snapshot(self, raw: RawSnapshotWriter) -> None:
         """Makes a snapshot durable, after syncing the log up to its offset.
 
-        The log comes first because recovery starts at the snapshot and trusts everything before it.
+        The log is synced first, because recovery after a crash starts at the snapshot, and assumes that everything
+        before it is intact.
         """
         if self._started.synced_offset < raw.snapshot_id.offset:
             await self._syncer.wait_for(raw.snapshot_id.offset)
@@ -536,9 +540,12 @@ class RaftDriver:
     def handle_request(
         self, api_key: int, version: int, request: Message, *, listener_name: str | None = None
     ) -> asyncio.Future[Message]:
-        """Handles a Raft request: Vote, BeginQuorumEpoch, EndQuorumEpoch, Fetch on the metadata log, FetchSnapshot,
-        DescribeQuorum, AddRaftVoter, RemoveRaftVoter or UpdateRaftVoter. The step runs immediately, and the future gets
-        the response. The request arrived on `listener_name`. Raises ApiError if this node is stopping."""
+        """Handles a Raft request that arrived on the listener `listener_name`, and returns a future for the response.
+
+        The request is a Vote, BeginQuorumEpoch, EndQuorumEpoch, Fetch on the metadata log, FetchSnapshot,
+        DescribeQuorum, AddRaftVoter, RemoveRaftVoter or UpdateRaftVoter. The state machine processes it immediately.
+        Raises ApiError if this node is stopping.
+        """
         assert request.SPEC.key == api_key, (api_key, request)
         if self._fault is not None or self._is_closed or self._quorum is None or self._quorum.is_closed:
             raise ApiError(ErrorCode.BROKER_NOT_AVAILABLE, "this node is starting or stopping")
@@ -589,8 +596,10 @@ class RaftDriver:
         return len(self._effects) >= QUEUED_EFFECTS_MAX and not self.is_leader
 
     def _arm_timer(self) -> None:
-        """Schedules a TimePassed event for the state machine's deadline. A timer that fires early only costs one more
-        step."""
+        """Schedules a TimePassed event for the state machine's deadline.
+
+        It is harmless if the timer fires early: the state machine just runs one extra step.
+        """
         deadline_ms = self._started.deadline_ms
         if self._is_closed or deadline_ms >= self._timer_at_ms or self._is_paused:
             return
@@ -609,7 +618,7 @@ class RaftDriver:
         self._cleaner = asyncio.get_running_loop().call_later(CLEAN_INTERVAL_MS / 1000, self._clean)
 
     def _clean(self) -> None:
-        """Applies retention to the part of the log that snapshots cover."""
+        """Deletes old parts of the metadata log according to retention, as far as snapshots cover them."""
         self._schedule_clean()
         if self._fault is not None or self._blocked_on is not None:
             return
@@ -652,7 +661,7 @@ class RaftDriver:
         await asyncio.sleep(NO_SPACE_RETRY_S)
 
     def _block_on(self, work: Awaitable[None]) -> None:
-        """Blocks all further effects until this work is done."""
+        """Postpones all further Raft effects until `work` is done."""
         self._blocked_on = asyncio.ensure_future(work)
         self._blocked_on.add_done_callback(self._on_unblocked)
 
@@ -770,8 +779,9 @@ class RaftDriver:
     def _store_committed_offset(self) -> None:
         """Stores the committed offset on disk, so that later runs refuse to truncate below it.
 
-        In an idle single-voter quorum, the stored offset excludes the NoOpRecords at the end of the log. Losing them
-        changes no metadata, and a file copy of the running node's directory may well lack the newest ones.
+        In an idle quorum with a single voter, the stored offset stops before the NoOpRecords at the end of the log.
+        Losing those records changes no metadata. And a copy of the running node's directory can easily lack the newest
+        of them.
         """
         quorum = self._started
         if not quorum.installing:
@@ -785,7 +795,7 @@ class RaftDriver:
     async def _sync_committed_offset(self, job: Callable[[], None] | None) -> None:
         """Syncs the stored committed offset in the background.
 
-        No commit waits for this, and pauses between the syncs limit the load on a busy disk.
+        Commits never wait for this sync. There is a pause between two such syncs, to limit the load on a busy disk.
         """
         while job is not None:
             await self._executor.run(job)
@@ -847,11 +857,10 @@ class RaftDriver:
             self._spawn(self._send_cold_records(effect, found))
 
     def _has_wrong_epoch(self, effect: SendRecords, records: Buffer) -> bool:
-        """Whether a committed batch that is about to be sent has a leader epoch that contradicts the log's epoch
-        history.
+        """Whether a committed batch that is about to be sent has a damaged leader epoch.
 
-        The batch CRC does not cover the epoch. A member would apply the damaged batch, and then find that its committed
-        log diverges.
+        The batch CRC does not cover the epoch, so it is compared with the log's epoch history. Without this check, the
+        receiver would apply the damaged batch, and then find that its committed log diverges from the leader's.
         """
         ends = {}
         if effect.start_offset < self._committed_offset:
@@ -930,8 +939,11 @@ class RaftDriver:
             self._fetched_snapshot = None
 
     async def _install_snapshot(self, raw: RawSnapshotWriter) -> None:
-        """Replaces the log with the fetched snapshot. The log is synced first, because recovery trusts everything
-        before the newest snapshot."""
+        """Replaces the log with the snapshot that was fetched from the leader.
+
+        The log is synced first, because recovery after a crash assumes that everything before the newest snapshot is
+        intact.
+        """
         await self._disk.run(self._log.sync_files())
         await self._disk.run(raw.freeze)
         self._log.add_snapshot(raw.snapshot_id)
@@ -961,7 +973,7 @@ class RaftDriver:
         return self._clock.monotonic()
 
     async def read_committed(self, offset: int, max_bytes: int) -> Buffer:
-        """Reads committed records. Returns nothing if the offset is no longer in the log."""
+        """Reads committed records from `offset` on. The result is empty if the offset is no longer in the log."""
         if offset < self._log.start_offset:
             return b""
         found = self._log.read(offset, max_bytes, self.committed_offset)
@@ -988,7 +1000,7 @@ class RaftDriver:
 def _note_failure(done: asyncio.Future[None]) -> None:
     """Logs a warning if old files of the metadata log could not be deleted.
 
-    They only waste space, and the next start tries again.
+    The failure is not fatal: the files only waste space, and the next start tries to delete them again.
     """
     fault = None if done.cancelled() else done.exception()
     if fault is not None:

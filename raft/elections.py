@@ -1,8 +1,9 @@
 """Leader election: the requests and responses of Vote, BeginQuorumEpoch and EndQuorumEpoch.
 
-Each request is validated in Kafka's order, because clients distinguish the errors: cluster id, partition, field values,
-epoch, and finally whether it is addressed to this replica; by then a newer epoch has already been adopted. Counterparts
-in Kafka: the three handlers in KafkaRaftClient; `canGrantVote` of its states.
+Each request is validated in the same order as in Kafka, because clients distinguish the errors. The order is: cluster
+id, partition, field values, epoch, and finally whether the request is addressed to this replica. So a newer epoch is
+adopted even if that last check fails. Counterparts in Kafka: the three handlers in KafkaRaftClient; `canGrantVote` of
+its states.
 """
 
 from __future__ import annotations
@@ -250,8 +251,11 @@ def on_end_quorum_epoch_request(quorum: Quorum, event: RequestArrived, request: 
 
 
 def _election_backoff_ms(quorum: Quorum, candidates: Sequence[ReplicaKey]) -> float:
-    """Returns the delay before starting an election. The first preferred candidate starts immediately, and each further
-    one waits twice as long, so that the most complete log wins."""
+    """Returns how long this node waits before it starts an election, after the leader has resigned.
+
+    `candidates` are the leader's preferred successors, the one with the most complete log first. The first starts
+    immediately, and each further one waits twice as long as the one before, so that the most complete log wins.
+    """
     position = next((i for i, key in enumerate(candidates) if key.matches(quorum.config.replica_key)), len(candidates))
     maximum_ms = quorum.config.election_backoff_max_ms
     if position >= len(candidates):
@@ -283,8 +287,11 @@ def _check_address(quorum: Quorum, request: VoteRequest | BeginQuorumEpochReques
 def _handle_common(
     quorum: Quorum, event: ResponseArrived, response: VoteResponse | BeginQuorumEpochResponse | EndQuorumEpochResponse
 ) -> bool | None:
-    """Handles the parts common to the three responses. Returns None for a successful response about the metadata
-    partition; otherwise whether the next request may be sent immediately."""
+    """Handles what Vote, BeginQuorumEpoch and EndQuorumEpoch responses have in common.
+
+    Returns None if the response has no error, and the caller must process it further. Otherwise returns True if the
+    next request may be sent immediately, and False to back off.
+    """
     if response.error_code != ErrorCode.NONE:
         return disagreements.on_refusal(quorum, event.node, response.error_code)
     if not rpc.names_metadata_partition(response):
@@ -300,8 +307,10 @@ def _handle_common(
 
 
 def on_request_failed(quorum: Quorum, event: ResponseArrived) -> None:
-    """Handles a request that got no response. If a voter is too old for pre-votes, this node becomes a candidate at
-    once."""
+    """Handles a request that got no response.
+
+    If it failed because the voter's release is too old for pre-votes, this node becomes a candidate at once.
+    """
     if event.error == ErrorCode.UNSUPPORTED_VERSION and isinstance(quorum.state, Prospective):
         quorum.transition_to_candidate()
     if event.error == ErrorCode.UNSUPPORTED_VERSION and isinstance(quorum.state, Follower):
@@ -314,10 +323,11 @@ def on_request_failed(quorum: Quorum, event: ResponseArrived) -> None:
 def _on_refused(quorum: Quorum, node_id: int) -> None:
     """Starts an election early if the leader refuses connections, because its process is then probably gone.
 
-    Even if the process restarts, it is no longer the leader, so this voter need not wait for it, and may grant
-    pre-votes to others. Kafka waits for the whole fetch timeout. A firewall also refuses connections, so the other
-    voters may still reach the leader. They then deny the pre-vote, and after a few tries this voter waits for the
-    timeout, as in Kafka.
+    Kafka waits for the whole fetch timeout instead. That is not necessary: even if the leader's process restarts, it is
+    no longer the leader. So this voter stops waiting for it, and may grant pre-votes to others.
+
+    The refusal may also come from a firewall, while the other voters still reach the leader. They then deny the
+    pre-vote, and after a few tries this voter waits for the timeout, as in Kafka.
     """
     follower = quorum.state
     if not isinstance(follower, Follower) or follower.leader_id != node_id:

@@ -59,13 +59,14 @@ class QuorumConfig(msgspec.Struct, frozen=True):
     retry_backoff_ms: int = 20
     auto_join: bool = False
     lost_end: OffsetAndEpoch | None = None
-    """Where the log ended before it lost records to damage: None if it lost none, UNKNOWN_END if the old end is
-    unknown.
+    """Where the log ended before it lost records through damage.
+
+    None if it lost no records, and UNKNOWN_END if the old end is unknown.
     """
     stored_committed_offset: int = 0
-    """A lower bound of the committed offset, stored by an earlier run.
+    """A lower bound of the committed offset, which an earlier run stored on disk.
 
-    The log is not truncated below it, but it does not count as a high watermark.
+    The log is never truncated below this offset. It is not used as the high watermark, however.
     """
     may_create_cluster: bool = True  # if not, an empty log starts no election before `NewClusterAllowed`
 
@@ -127,7 +128,8 @@ class BatchAppended(msgspec.Struct, frozen=True):
 class LogSynced(msgspec.Struct, frozen=True):
     """Event: a sync has finished, so everything below `end_offset` is durable.
 
-    `truncations` is the truncation count when the sync began, which shows whether the log was truncated since.
+    `truncations` is how often the log had been truncated when the sync began. The state machine compares it with the
+    current count, to detect a truncation during the sync.
     """
 
     end_offset: int
@@ -141,9 +143,10 @@ class SnapshotCreated(msgspec.Struct, frozen=True):
 
 
 class IdleEndReleased(msgspec.Struct, frozen=True):
-    """Event: the records from `offset` on may now be truncated.
+    """Event: the records from `offset` on may be truncated, although they were once committed.
 
-    They change no metadata, and the stored committed offset no longer covers them.
+    This answers a `ReleaseIdleEnd` effect. The records change no metadata, and the committed offset on disk no longer
+    covers them.
     """
 
     offset: int
@@ -255,8 +258,8 @@ class SyncLog(msgspec.Struct, frozen=True):
 class ReleaseIdleEnd(msgspec.Struct, frozen=True):
     """Effect: check whether the records from `offset` on, which the leader lacks, can be truncated safely.
 
-    Some of these records were known to be committed before this node's last restart. If they change no metadata, an
-    `IdleEndReleased` event follows. Otherwise the member stops.
+    The check is needed because some of these records were known to be committed before this node's last restart. If
+    they change no metadata, an `IdleEndReleased` event follows. Otherwise the member stops.
     """
 
     offset: int
@@ -279,8 +282,8 @@ class AdvanceHighWatermark(msgspec.Struct, frozen=True):
 class ChangeLeader(msgspec.Struct, frozen=True):
     """Effect: notify the listeners of a new leader or epoch.
 
-    `start_offset`, the epoch's first offset, is set only if this node is the leader. Each listener is then notified
-    only after it has read past that offset, and so past all records of earlier epochs.
+    `start_offset` is the epoch's first offset, and is set only if this node is the leader. In that case, each listener
+    is notified only after it has read past that offset. It has then seen all records of earlier epochs.
     """
 
     leader_id: int | None
@@ -383,8 +386,9 @@ Effect: TypeAlias = (
 
 
 class QuorumInvariantError(Exception):
-    """This node saw a Raft invariant violated (two leaders in one epoch, truncation of committed records). Continuing
-    could lose committed records, so the process stops."""
+    """Raised when a Raft invariant is violated, for example by two leaders in one epoch or by a truncation of committed
+    records. Continuing could lose committed records, so the process stops.
+    """
 
 
 class DuplicateNodeIdError(Exception):

@@ -1,10 +1,11 @@
 """The leader's state: the progress of each replica, the high watermark, and check-quorum.
 
-The leader's own offset counts only as far as its log is synced, and another voter's as far as it has fetched (it syncs
-before each fetch). The high watermark never decreases, and does not advance until a majority has a record of the
-leader's own epoch (Raft, section 5.4.2). Without fetches from a majority for 1.5 fetch timeouts, the leader resigns
-(KAFKA-15489). Counterparts in Kafka: LeaderState, ResignedState, AddVoterHandlerState, RemoveVoterHandlerState,
-KRaftVersionUpgrade.
+For the high watermark, the leader's own log counts only as far as it is synced. Another voter's log counts up to its
+fetch offset, because a voter syncs before each fetch. The high watermark never decreases, and does not advance until a
+majority has a record of the leader's own epoch (Raft, section 5.4.2).
+
+The leader resigns if it gets no fetches from a majority for 1.5 fetch timeouts (KAFKA-15489). Counterparts in Kafka:
+LeaderState, ResignedState, AddVoterHandlerState, RemoveVoterHandlerState, KRaftVersionUpgrade.
 """
 
 from __future__ import annotations
@@ -116,7 +117,7 @@ class Leader:
 
     @property
     def majority_heard_ms(self) -> float:
-        """The time at which a majority last fetched from this leader, or elected it.
+        """The last time at which a majority of voters had contacted this leader, by fetching or by electing it.
 
         Infinity for a sole voter, which is a majority by itself.
         """
@@ -135,7 +136,10 @@ class Leader:
         return self.observers.setdefault(key, ReplicaProgress(key))
 
     def set_voters(self, voters: VoterSet) -> None:
-        """Adopts a new voter set. Observers that become voters, and the reverse, keep their progress."""
+        """Adopts a new voter set.
+
+        A replica keeps its recorded progress if it changes from observer to voter, or back.
+        """
         old = dict(self.voters)
         self.voters = {}
         for node in voters:
@@ -166,8 +170,8 @@ class Leader:
     def duplicate_directories(self, key: ReplicaKey) -> tuple[Uuid | None, Uuid | None] | None:
         """Records a fetching replica's directory id, and detects two processes that share one node id.
 
-        Returns both directory ids if they alternate in the node's fetches, and otherwise None. A node with a new disk
-        is not reported, because its directory id changes only once.
+        If the node's fetches alternate between two directory ids, it returns both ids. Otherwise it returns None. A
+        node with a new disk is not reported, because its directory id changes only once.
         """
         latest, before = self._directories.get(key.id, (None, None))
         if key.directory_id == latest or len(self._directories) > TRACKED_DIRECTORIES_MAX:
@@ -176,7 +180,7 @@ class Leader:
         return (key.directory_id, latest) if key.directory_id == before and latest is not None else None
 
     def has_running_duplicate(self, key: ReplicaKey, now: Now) -> bool:
-        """Whether this voter and another process with its node id are both fetching."""
+        """Whether the voter `key` and another process with the same node id are both fetching from this leader."""
 
         def is_fetching(progress: ReplicaProgress) -> bool:
             return now.ms - progress.last_fetch_ms < self.fetch_timeout_ms
@@ -185,8 +189,10 @@ class Leader:
         return is_fetching(self.voters[key.id]) and any(map(is_fetching, duplicates))
 
     def is_caught_up(self, key: ReplicaKey, now: Now) -> bool:
-        """Whether an observer can become a voter: it has reached the log end once, and has fetched within the last
-        hour."""
+        """Whether an observer is ready to become a voter.
+
+        It must have reached the log end at least once, and have fetched within the last hour.
+        """
         progress = self.observers.get(key)
         return (
             progress is not None

@@ -110,8 +110,10 @@ class CommittedLog(Protocol):
 
 
 class BatchCache:
-    """The newest batches that this node has appended as leader, by base offset. It saves listeners from reading and
-    decoding them."""
+    """Caches the newest batches that this node has appended as leader, by base offset.
+
+    Listeners then need not read them from the log and decode them.
+    """
 
     def __init__(self) -> None:
         self._batches: dict[int, CommittedBatch] = {}
@@ -209,10 +211,10 @@ class ListenerContext:
             self._listener.on_leader_change(leader.leader_id, leader.epoch)
 
     async def _load_snapshot(self) -> bool:
-        """Loads the latest snapshot, if there is one, into a listener that is new or whose next offset has been deleted
-        from the log.
+        """Gives the listener the latest snapshot, if the listener cannot continue from the log.
 
-        Returns False if the listener can simply continue in the log.
+        That is the case if the listener is new, or if its next offset has been deleted from the log. If there is no
+        snapshot, the listener starts at offset 0. Returns False if nothing had to be done.
         """
         if self.next_offset >= max(0, self._source.log_start_offset):
             return False

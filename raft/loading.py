@@ -1,4 +1,4 @@
-"""Loads kraft.version and the voters from the log at startup, and the checksums that identify its epochs.
+"""Loads kraft.version, the voters, and a checksum for each recent epoch from the metadata log at startup.
 
 This blocks on the disk, so the driver runs it off the event loop, before the log has other users. Counterpart in Kafka:
 KRaftControlRecordStateMachine.updateState.

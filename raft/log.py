@@ -62,8 +62,8 @@ class LogOutline:
     first_checksums: dict[int, int] = field(default_factory=dict, compare=False)
     """The CRC of the first batch of each recent epoch, by epoch.
 
-    The CRC covers the leader's id and a timestamp, so it distinguishes two elections that got the same epoch because
-    most voters were restored from old disks.
+    If most voters were restored from old disks, a second election can reuse an epoch number. The CRC tells the two
+    elections apart, because it covers the leader's id and a timestamp.
     """
 
     @property
@@ -107,7 +107,7 @@ class LogOutline:
         assert epoch == self.epochs[-1].epoch, (self, epoch)
 
     def end_offset_for_epoch(self, epoch: int) -> OffsetAndEpoch:
-        """Returns the largest epoch at or before `epoch` that the log knows, and where it ends."""
+        """Returns the highest epoch in the log that is not above `epoch`, and the offset at which that epoch ends."""
         if not self.epochs or epoch > self.epochs[-1].epoch:
             return self.end
         if epoch == self.epochs[-1].epoch:
@@ -164,12 +164,15 @@ class LogOutline:
         self.forget_snapshots_before(snapshot_id)
 
     def add_snapshot(self, snapshot_id: OffsetAndEpoch) -> None:
-        """Adds a snapshot, unless the log start offset passed it while it was being written."""
+        """Adds a snapshot to the outline.
+
+        It is ignored if the log start offset has moved past it while it was being written.
+        """
         if snapshot_id not in self.snapshots and snapshot_id.offset >= self.start_offset:
             insort(self.snapshots, snapshot_id)
 
     def advance_start(self, snapshot_id: OffsetAndEpoch) -> None:
-        """Records that records and snapshots before this snapshot were deleted."""
+        """Updates the outline after everything before the snapshot `snapshot_id` was deleted."""
         assert snapshot_id in self.snapshots and snapshot_id.offset <= self.end_offset, (self, snapshot_id)
         self.start_offset = max(self.start_offset, snapshot_id.offset)
         self.forget_snapshots_before(snapshot_id)
@@ -266,8 +269,10 @@ class ReplicatedLog(Protocol):
         ...
 
     def read(self, start_offset: int, max_bytes: int, end_offset: int) -> LogRange:
-        """Finds the records from the batch that contains `start_offset` up to `end_offset`: at most `max_bytes`, but at
-        least one batch."""
+        """Returns the part of the log from the batch that contains `start_offset` up to `end_offset`.
+
+        It is limited to `max_bytes`, but has at least one batch.
+        """
         ...
 
     def truncate_to(self, offset: int) -> None: ...
@@ -295,24 +300,26 @@ class ReplicatedLog(Protocol):
     def advance_high_watermark(self, offset: int) -> None: ...
 
     def store_committed_offset(self, offset: int) -> None:
-        """Stores, for later runs, that the records below `offset` are committed and synced.
+        """Writes the committed offset to disk, so that later runs know that the records below `offset` are committed
+        and synced.
 
-        The stored value itself is not synced.
+        This write itself is not synced.
         """
         ...
 
     def take_committed_sync(self) -> Callable[[], None] | None:
         """Returns a function that syncs the stored committed offset, and may run in any thread.
 
-        Returns None if no sync is needed, because the offset has not advanced past any record that changes metadata.
+        Returns None if no sync is needed. A sync is needed only if the offset has advanced past a record that changes
+        metadata.
         """
         ...
 
     def release_idle_end(self, offset: int) -> bool:
-        """Permits truncation to `offset` if all records from there on are readable and change no metadata.
+        """Allows truncating the log to `offset`, if all records from there on are readable and change no metadata.
 
-        Returns True if the truncation is permitted. The stored committed offset and the snapshots then no longer cover
-        those records. This waits for the disk.
+        Returns whether the truncation is allowed. If it is, the committed offset on disk and the snapshots no longer
+        cover those records. This waits for the disk.
         """
         ...
 
@@ -331,14 +338,15 @@ class ReplicatedLog(Protocol):
     def delete_before(self, snapshot_id: OffsetAndEpoch) -> None:
         """Drops the segments and snapshots that lie entirely before this snapshot.
 
-        Their files stay on disk until `take_deletions`.
+        Their files stay on disk until the function from `take_deletions` runs.
         """
         ...
 
     def take_deletions(self, now_ms: int) -> Callable[[], None] | None:
-        """Returns a function that deletes the files which have left the log and which no read can still be using.
+        """Returns a function that deletes the files of dropped segments and snapshots, or None if there are none to
+        delete.
 
-        The function may run in any thread.
+        It deletes only files that no read can still be using, and may run in any thread.
         """
         ...
 

@@ -38,7 +38,10 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 EPOCH_LEAP: Final = 1000
-"""How far the last surviving voter raises its epoch, to get above any epoch that the lost voters reached without it."""
+"""How far the last surviving voter raises its epoch when it is forced to become the only voter.
+
+The new epoch must be above any epoch that the lost voters may have reached without it.
+"""
 
 
 # ---- DescribeQuorum
@@ -295,9 +298,9 @@ def on_high_watermark(quorum: Quorum, leader: Leader) -> None:
 
 
 def expire_pending(quorum: Quorum, leader: Leader) -> float:
-    """Fails pending voter changes that have timed out, although their records may still be committed later.
+    """Fails the requests to add or remove a voter that have timed out. Returns when to check again.
 
-    Returns when to check again.
+    The change may still take effect, because its record may be committed later.
     """
     now_ms = quorum.now.ms
     if leader.pending_add is not None and now_ms >= leader.pending_add.expires_at_ms:
@@ -393,8 +396,8 @@ def maybe_update_voter(quorum: Quorum, follower: Follower) -> float | None:
 def maybe_join(quorum: Quorum, follower: Follower) -> float | None:
     """Asks the leader to make this node a voter, if `controller.quorum.auto.join.enable` is set.
 
-    If a voter has this node's id but another directory id, this node first asks to remove that voter. It does nothing
-    if that voter was added as this node's replacement.
+    The voter set may have a voter with this node's id but another directory id. This node then first asks to remove
+    that voter. But if that voter was added to replace this node, this node does nothing.
     """
     config = quorum.config
     is_due = (
@@ -426,7 +429,7 @@ def _find_replacement(quorum: Quorum) -> VoterNode | None:
 def check_not_replaced(quorum: Quorum) -> None:
     """Raises ReplacedNodeError if another voter has taken over this node's id.
 
-    Call this only when the log is up to date, since a replacement can be undone.
+    Call this only when the log is up to date, because a later record may undo the replacement.
     """
     replacement = _find_replacement(quorum)
     if replacement is not None:
@@ -476,7 +479,11 @@ def on_remove_voter_response(quorum: Quorum, response: RemoveRaftVoterResponse) 
 
 
 def _on_join_response(code: int, expected: tuple[ErrorCode, ...]) -> bool:
-    """Handles the response to a request to join. If the leader is busy, this node retries in the next period."""
+    """Handles the leader's response to this node's automatic request to join the voters.
+
+    Returns False, to back off, after an error that is not in `expected`. After an expected error, such as a busy
+    leader, this node asks again in the next period.
+    """
     error = error_code(code)
     if error == ErrorCode.NONE or error in expected:
         return True
@@ -490,8 +497,8 @@ def _on_join_response(code: int, expected: tuple[ErrorCode, ...]) -> bool:
 def on_voters_lost(quorum: Quorum, event: VotersLost) -> None:
     """Makes this node the only voter if all other voters are lost, since no election could succeed otherwise.
 
-    Records that only the lost voters had are gone. Kafka has no such operation. To keep the log like Kafka's, each
-    VotersRecord removes just one voter.
+    Records that only the lost voters had are gone. Kafka has no such operation. The voters are still removed one per
+    VotersRecord, so that the log looks like one that Kafka could have written.
     """
     voters = quorum.membership.voters
     others = [key for key in voters.keys if key.id != quorum.config.node_id]

@@ -2,12 +2,13 @@
 
 A leader rejects a fetch from a later epoch. A voter then starts an election, but an observer would wait silently until
 the quorum happens to pass its epoch. So the observer sends its epoch in a tagged field, and the leader moves to that
-epoch, which Raft always allows. The next leader compares the two logs as usual (`committed_records.py`). This is
-harmless if no disk was restored: an observer learns its epochs from voters, so a later epoch means that the leader has
-already been replaced.
+epoch, which Raft always allows. The next leader compares the two logs as usual (`committed_records.py`).
 
-Observers that run Apache Kafka or an earlier release do not send the field. That is safer, because once admitted they
-would truncate their log to follow the diverged leader.
+If no disk was restored, this does no harm. An observer learns its epochs from voters, so a later epoch then means that
+the leader has already been replaced.
+
+Observers that run Apache Kafka or an earlier release do not send the field, and so keep waiting. That is safer for
+them, because they would otherwise truncate their log to follow the diverged leader.
 """
 
 from __future__ import annotations

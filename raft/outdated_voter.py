@@ -1,9 +1,11 @@
-"""Stops a node that believes it is the only voter, because its disk was restored from before the quorum grew.
+"""Stops a node that wrongly believes it is the only voter, because its disk was restored from before the quorum grew.
 
-A sole voter needs no votes, and may know no other node's address. So the other voters add their committed voter set to
-each request, with an offset at which that set is in force. The sole voter stops if that offset is later than the one at
-which it became the only voter. There are no false alarms: a removed voter sends an earlier offset, and a voter whose
-addition is unfinished is not in a committed set. Apache Kafka has no counterpart.
+A sole voter needs no votes and may know no other node's address, so it would never notice by itself. The other voters
+therefore add their committed voter set to each request, with an offset at which that set is in force. The sole voter
+stops if that offset is later than the offset at which it became the only voter.
+
+There are no false alarms. A removed voter sends an earlier offset, and a voter whose addition is unfinished is not in a
+committed set. Apache Kafka has no counterpart.
 """
 
 from __future__ import annotations
@@ -29,7 +31,8 @@ class CommittedVoters(NamedTuple):
 class OutdatedVoterError(QuorumInvariantError):
     """Raised on a sole voter that learns that the cluster's real quorum has other voters.
 
-    The node must not restart automatically, since it would serve clients until the next request from another voter.
+    The node must not be restarted automatically. It would serve clients from its outdated metadata until the next
+    request from another voter arrives.
     """
 
 
@@ -59,8 +62,9 @@ def check_committed_voters(quorum: Quorum, request: Message) -> None:
 
 
 def has_grown(own: ReplicaKey, voters: VoterSet, since_offset: int, theirs: CommittedVoters) -> bool:
-    """Whether a peer's committed voters show that the quorum grew after `own` became the only voter at
-    `since_offset`.
+    """Whether a peer's committed voter set, `theirs`, shows that the quorum has grown.
+
+    `own` is this node, which has been the only voter in its log since `since_offset`.
     """
     if any(key in voters.removed for key in theirs.keys):
         return False  # Voters that were declared lost may have continued by themselves.

@@ -132,8 +132,11 @@ class Quorum:
         self.duplicate_id_epoch = 0  # the last epoch reportedly led by another process with our id
         self.log_throttle = LogThrottle(LOG_INTERVAL_MS)
         self.election_log_throttle = LogThrottle(LOG_INTERVAL_MS)
-        """Throttles election messages. A member that waits for others cycles through the same states, and requests
-        votes every second."""
+        """Limits the rate of log messages about elections.
+
+        A member that is waiting for the other voters would otherwise log the same state changes and vote requests every
+        second.
+        """
         self.peer_errors = peer_errors or PeerErrorLog(logger, lambda: self.now.ms / 1000)
         self.connections = RequestManager(
             self._bootstrap_nodes(), config.retry_backoff_ms, config.request_timeout_ms, random
@@ -190,9 +193,9 @@ class Quorum:
     def may_start_election(self) -> bool:
         """Whether this node may start an election.
 
-        A voter may, and so may a node whose removal is not known to be committed: if that node alone has the record of
-        its removal, no other log is complete enough to win. Kafka does not allow this, and its quorum then never elects
-        a leader again.
+        A voter may. A removed voter may too, until it knows that its removal is committed. It may be the only node that
+        has the record of its removal, and then no other log is complete enough to win. Kafka does not allow this, so
+        its quorum never elects a leader again in that case.
         """
         if self.lost_end is not None or (not self._may_create_cluster and self.outline.end_offset == 0):
             return False
@@ -200,8 +203,9 @@ class Quorum:
 
     @property
     def must_sync_before_fetch(self) -> bool:
-        """Whether the log must be synced before each fetch, because a leader may count this node's fetch offset towards
-        the high watermark.
+        """Whether the log must be synced before each fetch.
+
+        It must if a leader may count this node's fetch offset towards the high watermark.
         """
         return self.config.can_become_voter or self.is_voter
 
@@ -331,8 +335,10 @@ class Quorum:
         self.emit(SendResponse(request_id, message))
 
     def send(self, node: Node, make: Callable[[], Message]) -> float:
-        """Sends a request, unless one is in flight to the node or it is backing off. Returns when to try again if
-        nothing happens before."""
+        """Sends a request to a node, unless another request to it is in flight or it is in backoff.
+
+        Returns the time at which to try again; a response can make that earlier.
+        """
         if self.connections.is_ready(node, self.now.ms):
             request = second_quorum.add_known_voters(self, make())
             self.emit(SendRequest(self.connections.on_sent(node, self.now.ms), node, request))
@@ -353,9 +359,10 @@ class Quorum:
             self.emit(PersistElection(election, version))
 
     def _drop_superseded_persist(self) -> None:
-        """Drops a queued PersistElection effect that is about to be superseded, unless other I/O is queued after it.
+        """Drops the last queued PersistElection effect, because a newer one is about to replace it.
 
-        As a result, a sole voter, which goes from candidate to leader in one step, writes the file only once.
+        The effect is kept if other I/O is queued after it. This saves a disk write: a sole voter goes from candidate to
+        leader in one step, and so writes the quorum-state file only once.
         """
         for index in range(len(self._effects) - 1, -1, -1):
             effect = self._effects[index]
@@ -365,8 +372,10 @@ class Quorum:
                 return
 
     def _announce(self) -> None:
-        """Notifies listeners of a new epoch or a newly known leader. They learn of a resignation from the next
-        epoch."""
+        """Notifies listeners of a new epoch or a newly known leader.
+
+        A resignation is not announced; listeners learn of it when the next epoch begins.
+        """
         state = self.state
         if isinstance(state, Resigned):
             return
@@ -477,16 +486,22 @@ class Quorum:
         return self.now.ms + timeout_ms + self._random.randrange(0, timeout_ms)
 
     def may_start_early_election(self) -> bool:
-        """Counts an early election attempt in this epoch, and returns whether it is allowed."""
+        """Counts an attempt to start an election before the fetch timeout, and returns whether it is allowed.
+
+        Only a few such attempts are allowed in each epoch.
+        """
         epoch, tries = self._early_tries
         tries = tries + 1 if epoch == self.epoch else 1
         self._early_tries = (self.epoch, tries)
         return tries <= EARLY_TRIES_MAX
 
     def early_election_at_ms(self, leader_id: int) -> float:
-        """Returns when to start an election after the leader's process has died. All voters notice that at the same
-        moment, and a split vote would cost a whole election timeout. So they take turns in id order, each with enough
-        time to win before the next one starts. An unused turn costs only a short wait."""
+        """Returns when this node should start an election, after the leader's process has died.
+
+        All voters notice the death at the same moment, and a split vote would cost a whole election timeout. So the
+        voters start one after another in id order, each with enough time to win before the next one starts. If a voter
+        does not start, the next one is delayed only briefly.
+        """
         own_id = self.config.node_id
         turn = sum(voter_id < own_id for voter_id in self.membership.voters.ids if voter_id != leader_id)
         timeout_ms = self.config.election_timeout_ms
@@ -528,8 +543,10 @@ class Quorum:
         return epoch != self.epoch or leader_id is None or self.leader_id in (None, leader_id)
 
     def _voted_key_in(self, epoch: int) -> ReplicaKey | None:
-        """Returns this node's vote in the epoch. A vote survives all state transitions within its epoch, because a node
-        votes only once."""
+        """Returns the replica that this node voted for in `epoch`, or None.
+
+        The vote is kept through all state transitions within the epoch, because a node may vote only once.
+        """
         return self.state.voted_key if epoch == self.state.epoch else None
 
     def transition_to_unattached(self, epoch: int, leader_id: int | None = None) -> None:
@@ -608,7 +625,10 @@ class Quorum:
         return False
 
     def _transition_to_leader(self, candidate: Candidate) -> None:
-        """Becomes leader, and appends the epoch's first record. Without that record nothing could be committed."""
+        """Becomes leader, and appends the epoch's first record.
+
+        A leader cannot commit anything until it has a record of its own epoch.
+        """
         assert self.may_start_election
         config = self.config
         voters = self.membership.voters
@@ -664,7 +684,7 @@ class Quorum:
     def _poll(self) -> float:
         """Runs the current state's due actions, and returns when to poll again.
 
-        After a state transition, that is the current time.
+        If an action changed the state, the result is the current time, so that the new state is polled at once.
         """
         if self.installing:
             return INFINITY

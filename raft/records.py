@@ -222,8 +222,9 @@ def data_records(batch: RecordBatch) -> Iterator[tuple[Message, int]]:
 def valid_prefix(records: Any, next_offset: int, epoch: int, last_epoch: int) -> list[RecordBatch]:
     """Returns the fetched batches that can be appended to this node's log, up to the first invalid batch.
 
-    A valid batch is complete, has a correct CRC, continues from `next_offset`, and has an epoch between `last_epoch`
-    (the log's) and `epoch` (the leader's). The rest is fetched again.
+    A valid batch is complete, has a correct CRC, and continues the offsets from `next_offset`. Its epoch must lie
+    between `last_epoch`, which is the local log's last, and `epoch`, which is the leader's. The remaining batches are
+    fetched again later.
     """
     batches: list[RecordBatch] = []
     try:

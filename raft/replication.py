@@ -50,7 +50,10 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 FRESH_MS = 5_000
-"""Fetched records count as just written if they arrive within this time after the follower was last caught up."""
+"""How soon after the follower was last caught up fetched records must arrive to count as just written.
+
+Only the timestamps of such records are used to detect clock skew.
+"""
 
 
 class PendingFetch(msgspec.Struct, frozen=True):
@@ -147,7 +150,7 @@ def _on_progress(quorum: Quorum, request: FetchRequest, partition: FetchRequest.
 
 
 def _try_complete_fetch(quorum: Quorum, event: RequestArrived, request: FetchRequest, is_final: bool) -> bool:
-    """Responds to a fetch if there is anything new for the replica, or if `is_final` is set.
+    """Responds to a pending fetch if there is anything new for the replica. With `is_final`, it responds in any case.
 
     Returns whether it responded.
     """
@@ -224,7 +227,10 @@ def poll_follower(quorum: Quorum, follower: Follower) -> float:
 
 
 def _fetch(quorum: Quorum, follower: Follower) -> float:
-    """Fetches from the leader or, while it fails or is silent, from a bootstrap server, to discover a new leader."""
+    """Fetches from the leader, and returns when to poll again.
+
+    While the leader fails or does not respond, it fetches from a bootstrap server instead, to discover a new leader.
+    """
     address = follower.leader_endpoints.address(quorum.config.listener_name)
     if address is None:
         disagreements.on_missing_address(quorum, follower.leader_id, follower.leader_endpoints)
@@ -314,9 +320,11 @@ def on_fetch_response(quorum: Quorum, event: ResponseArrived, response: FetchRes
 def _on_duplicate_id(quorum: Quorum, node: Node, epoch: int, error: ErrorCode) -> bool:
     """Handles a fetch response that names this node's id as the leader, although this node does not lead.
 
-    If no new leader has been elected yet, the id may refer to a dead process, such as this node before it lost its
-    disk. Only a response from the leader itself proves a duplicate id, and raises DuplicateNodeIdError. To get such a
-    response, this node fetches with the reported epoch from now on. Kafka's node exits in either case.
+    Another process may have the same node id. But the id may also refer to a dead leader, such as this node before it
+    lost its disk, if no new leader has been elected yet. Kafka's node exits in either case.
+
+    This node raises DuplicateNodeIdError only if the response comes from that leader itself, which proves the
+    duplicate. To get such a response, it fetches with the reported epoch from now on.
     """
     config = quorum.config
     if error in (ErrorCode.NONE, ErrorCode.UNKNOWN_SERVER_ERROR):
@@ -372,8 +380,8 @@ def _on_successful_fetch(quorum: Quorum, follower: Follower) -> None:
 def _append(quorum: Quorum, partition: FetchResponse.PartitionData, *, is_fresh: bool) -> bool:
     """Appends the fetched batches that continue the log.
 
-    Returns False, to back off, if the response had records but no valid batch, because the next response is likely to
-    be the same. `is_fresh` means that the records were written since the previous response.
+    Returns False if the response had records but no valid batch. The caller then backs off, because the next response
+    is likely to be the same. `is_fresh` means that the records were written since the previous response.
     """
     outline = quorum.outline
     batches = valid_prefix(partition.records, outline.end_offset, quorum.epoch, outline.last_epoch)
@@ -469,8 +477,8 @@ def _serve_snapshot(
 def _begin_snapshot(quorum: Quorum, follower: Follower, snapshot_id: OffsetAndEpoch) -> bool:
     """Starts to fetch a snapshot from the leader.
 
-    Returns False, to back off, if this node already has the snapshot, because the next response is likely to be the
-    same.
+    Returns False if this node already has the snapshot. The caller then backs off, because the next response is likely
+    to be the same.
     """
     if snapshot_id in quorum.outline.snapshots:
         if quorum.log_throttle.is_due(snapshot_id, quorum.now.ms):
@@ -552,9 +560,11 @@ def _abandon(quorum: Quorum, follower: Follower) -> None:
 
 
 def _install(quorum: Quorum, follower: Follower, snapshot_id: OffsetAndEpoch) -> None:
-    """Replaces the log with the fully fetched snapshot. From the next effect on, the log is empty and starts at the
-    snapshot's end. The voters are unknown until the snapshot's control records have been read, so until then this node
-    neither fetches nor starts an election."""
+    """Replaces the log with the snapshot, once that is fully fetched.
+
+    From the next effect on, the log is empty and starts at the snapshot's end. The voters are unknown until the
+    snapshot's control records have been read. Until then, this node neither fetches nor starts an election.
+    """
     follower.fetching_snapshot = None
     outline = quorum.outline
     assert (snapshot_id.epoch, snapshot_id.offset) > (outline.last_epoch, outline.end_offset), (snapshot_id, outline)

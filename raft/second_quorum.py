@@ -1,9 +1,10 @@
 """Keeps a newly formatted standalone controller from taking over an existing quorum with the same cluster id.
 
-A voter that loses its disk and is formatted with `--standalone` again elects itself, with an empty log. The other
-voters still have its address. If they took it for their leader, they would truncate all metadata. So the standalone
-controller rejects requests from every node that has another directory id on record for its node id. It neither adopts
-that node's epoch nor reveals its own. This needs no stored state, and so works across restarts.
+Suppose that a voter loses its disk, and is formatted with `--standalone` again. It elects itself, with an empty log.
+The other voters still have its address, and if they took it for their leader, they would truncate all metadata.
+
+So the standalone controller rejects the requests of any node that knows its node id with a different directory id. It
+neither adopts that node's epoch nor reveals its own. This needs no stored state, and so works across restarts.
 """
 
 from __future__ import annotations
@@ -38,9 +39,9 @@ _RESPONSES: Final[dict[type[Message], Callable[..., Message]]] = {
 
 
 def add_known_voters(quorum: Quorum, request: Message) -> Message:
-    """Adds tagged fields with this node's known and committed voters to an outgoing request.
+    """Adds tagged fields to an outgoing request that list the voters this node knows, and its committed voter set.
 
-    Vote and BeginQuorumEpoch need no known voters, because they already name the receiver's directory id.
+    The list of known voters is left out of Vote and BeginQuorumEpoch, which already name the receiver's directory id.
     """
     needs_tag = isinstance(request, EndQuorumEpochRequest | FetchRequest | UpdateRaftVoterRequest)
     if needs_tag and quorum.membership.is_reconfiguration_supported:
@@ -51,11 +52,11 @@ def add_known_voters(quorum: Quorum, request: Message) -> Message:
 
 
 def check_request(quorum: Quorum, request: Message) -> Message | None:
-    """Returns an error response if this node is a sole voter and the sender's quorum has another directory id on record
-    for this node's id.
+    """Rejects a request from another quorum that has the same cluster id, if this node is a sole voter.
 
-    Returns None for any other request. Raises OutdatedVoterError, which stops the node, if the other quorum has a
-    leader.
+    Such a request is recognized because its sender knows this node's id with a different directory id. Returns the
+    error response, or None for any other request. If the other quorum has a leader, it raises OutdatedVoterError
+    instead, which stops this node.
     """
     if not quorum.is_only_voter or not isinstance(request, _Request):
         return None

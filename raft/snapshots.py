@@ -81,7 +81,7 @@ def header_batch(snapshot_id: OffsetAndEpoch, timestamp: int, now_ms: int, membe
 
 
 class MembershipAt(msgspec.Struct, frozen=True):
-    """kraft.version and the voters as of an offset."""
+    """The kraft.version and the voter set that were in force at some offset."""
 
     kraft_version: int
     voters: VoterSet | None
@@ -208,7 +208,7 @@ def read_control_records(snapshot_id: OffsetAndEpoch, content: Buffer) -> list[C
 
 
 def read_last_contained_timestamp(raw: RawSnapshotReader) -> int:
-    """Reads the timestamp of the last record that a snapshot covers from the snapshot's header.
+    """Reads from a snapshot's header the timestamp of the last record that the snapshot covers.
 
     This waits for the disk.
     """

@@ -121,7 +121,10 @@ class LogSyncer:
 
 
 def _release(waiter: tuple[int, asyncio.Future[None]], synced_offset: int) -> bool:
-    """Wakes the waiter if its offset is durable. Returns whether it is done."""
+    """Completes the future in `waiter`, an (offset, future) pair, if the log is durable up to that offset.
+
+    Returns whether the future is done.
+    """
     offset, synced = waiter
     if synced_offset >= offset and not synced.done():
         synced.set_result(None)

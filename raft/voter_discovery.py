@@ -49,9 +49,9 @@ class VoterDiscovery:
         self._membership = membership
         self._own_address = config.endpoints.address(config.listener_name)
         self._moves: dict[ReplicaKey, tuple[Node, Node]] = {}
-        """For each voter that has moved: its address in the log, and its new address.
+        """For each voter that has moved: (its address in the log, its new address).
 
-        An entry has no effect once the log is updated.
+        An entry is ignored once the log has a different address for the voter.
         """
         self._in_flight: set[Address] = set()
         self._next_probe_s = float("-inf")
@@ -69,7 +69,10 @@ class VoterDiscovery:
         self._moves = {key: (stored, moved) for key, (stored, moved) in self._moves.items() if moved != tried}
 
     def start_probes(self, now_s: float) -> list[Address]:
-        """Returns the servers to probe now. Static voters need no probes: their addresses are in the configuration."""
+        """Returns the bootstrap servers to which an address probe should be sent now.
+
+        The result is empty in a quorum with static voters, whose addresses are in the configuration.
+        """
         if now_s < self._next_probe_s or not self._membership().is_reconfiguration_supported:
             return []
         self._next_probe_s = now_s + PROBE_INTERVAL_S

@@ -1,7 +1,8 @@
-"""Chooses the next voter change in a self-managing quorum: one voter for up to two nodes, otherwise three.
+"""Chooses the next voter to add or remove, in a quorum that manages its own voters.
 
-Only the leader decides, one change at a time, so two nodes never fill the same vacancy. This module does no I/O. Apache
-Kafka has no counterpart: its `controller.quorum.auto.join.enable` makes every controller a voter.
+The goal is one voter in a cluster of one or two nodes, and three voters in a larger one. Only the leader decides, one
+change at a time, so two nodes never fill the same vacancy. This module does no I/O. Apache Kafka has no counterpart:
+its `controller.quorum.auto.join.enable` makes every controller a voter.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from raft.voters import ReplicaKey
 
 TARGET_VOTERS: Final = 3
 REPLACE_AFTER_MS: Final = 60_000
-"""A voter that is silent for this long is replaced by an observer."""
+"""How long a voter may be unresponsive before an observer replaces it."""
 SILENT_AFTER_MS: Final = 2_000
 
 

@@ -154,8 +154,9 @@ class VoterSet:
         return None if address is None else Node(voter_id, address.host, address.port)
 
     def needs_update(self, node: VoterNode) -> bool:
-        """Whether `node` is a voter whose entry in this set has different endpoints or versions, or lacks its directory
-        id.
+        """Whether `node` is a voter whose entry in this set is outdated.
+
+        The entry may have other endpoints or versions, or lack the directory id.
         """
         return self.is_voter(node.key) and self._nodes[node.key.id] != node
 
@@ -234,8 +235,10 @@ class LogHistory(Generic[T]):
         del self._offsets[index:], self._values[index:]
 
     def truncate_old(self, start_offset: int) -> None:
-        """Drops the values that were set before `start_offset`, except the latest of them, which would be in force
-        again if the log were truncated back to `start_offset`."""
+        """Drops the values that were set before `start_offset`, except the latest of them.
+
+        That one is kept because it would be in force again if the log were truncated back to `start_offset`.
+        """
         index = max(0, bisect_left(self._offsets, start_offset) - 1)
         del self._offsets[:index], self._values[:index]
 
@@ -245,8 +248,10 @@ class LogHistory(Generic[T]):
 
 
 class Membership:
-    """The history of the voters and kraft.version up to the log end. The configuration's static voters apply while the
-    log names none."""
+    """The history of the voter set and of kraft.version, up to the end of the log.
+
+    As long as the log has no voter set, the static voters from the configuration apply.
+    """
 
     __slots__ = ("_versions", "_voters", "static_voters")
 
