@@ -10,7 +10,7 @@ from client.client import Client
 from commands.setup import backup_moves
 from commands.setup.cluster_key import ClusterKey
 from commands.setup.host_checks import read_stored_settings
-from commands.setup.key_changes import PASS_ON
+from commands.setup.key_changes import PASS_ON, build_notice
 from commands.setup.members import Membership, read_broker_settings
 from commands.setup.node_setup import NodeSetup
 from commands.setup.plan import SetupError, wait_until_clear
@@ -56,7 +56,7 @@ def check_agreement(setup: NodeSetup, cluster: Membership, known: Sequence[Clust
     # The move was interrupted, or its only node is lost, or an older release has restored this backup.
     try:
         if key.backup_url and backup_moves.read_marker(installation, key):
-            setup.announce_key()
+            setup.plan.remind(build_notice(installation, key, [], is_required=True))
             backup_moves.record_move(installation, key, backup_moves.list_left_backups(installation, key, known))
     except SetupError as error:  # An outage of the store must not fail the replacement of a dead node.
         warn(str(error))

@@ -61,7 +61,7 @@ def ask_for_settings(client: Client, broker: int) -> ClusterSettings:
 class SettingsPlanner:
     """Decides which cluster settings and `--settings` values go into a node's server.properties.
 
-    Call one of its `plan_` methods before `NodeSetup.plan_files`, whose plan then shows the settings.
+    The `plan_` methods return the keys to set in that file, for `WantedFiles.settings`. None removes a key.
     """
 
     def __init__(self, setup: NodeSetup, given: GivenSettings | None) -> None:
@@ -78,7 +78,7 @@ class SettingsPlanner:
             warn(f"this command chooses these keys itself, and ignores them in {given_file}: {', '.join(reserved)}")
         self._given = {name: value for name, value in entries.items() if name not in reserved}
 
-    def plan_new_member(self, reported: Mapping[int, ClusterSettings]) -> None:
+    def plan_new_member(self, reported: Mapping[int, ClusterSettings]) -> ClusterSettings:
         """Plans the settings of a node that is new to the cluster.
 
         `reported` has the settings of the running nodes, or of the nodes in the backup. If it is empty, only
@@ -86,34 +86,40 @@ class SettingsPlanner:
         """
         nodes = self._compare(reported)
         if not nodes:
-            self._apply(self._present or self._generated)
+            settings = self._present or self._generated
         elif self._present:
-            self._apply(rules.complete_old_file(self._present, merge_settings(nodes)))
+            settings = rules.complete_old_file(self._present, merge_settings(nodes))
         else:
-            self._apply(rules.build_new_file(self._generated, merge_settings(nodes)))
+            settings = rules.build_new_file(self._generated, merge_settings(nodes))
+        overrides, _ = self._apply(settings)
+        return overrides
 
-    def plan_rejoin(self, reported: Mapping[int, ClusterSettings]) -> None:
+    def plan_rejoin(self, reported: Mapping[int, ClusterSettings]) -> ClusterSettings:
         """Plans the settings of a node that returns to its cluster.
 
         Conflicts among the other nodes' settings only cause warnings, because the cluster may be waiting for this node.
         """
         if self._present:
-            self._keep_file(reported)
-            return
+            return self._keep_file(reported)
         try:
-            self.plan_new_member(reported)
+            return self.plan_new_member(reported)
         except SetupError as error:
-            self._apply(rules.build_new_file(self._generated, rules.select_common(self._adapt(reported))))
+            overrides, _ = self._apply(
+                rules.build_new_file(self._generated, rules.select_common(self._adapt(reported)))
+            )
             warn(f"this node is set up without the settings that only some nodes have, because {error}")
+            return overrides
 
-    def _keep_file(self, reported: Mapping[int, ClusterSettings]) -> None:
-        own = select_cluster_settings(self._apply(self._present))
+    def _keep_file(self, reported: Mapping[int, ClusterSettings]) -> ClusterSettings:
+        overrides, after = self._apply(self._present)
+        own = select_cluster_settings(after)
         nodes = self._adapt({**reported, self._setup.node.id: own})
         for conflict in find_conflicts(nodes):
             warn(f"the nodes' settings differ, and this node keeps its own: {conflict}")
         if safer := find_safer_values(own, merge_settings(nodes)):
             lines = " ".join(f"{name}={value}" for name, value in safer.items())
             warn(f"this node can lose data that others keep. Put this into {self._file}, and restart it: {lines}")
+        return overrides
 
     def _compare(self, reported: Mapping[int, ClusterSettings]) -> Mapping[int, ClusterSettings]:
         nodes = self._adapt(reported)
@@ -125,10 +131,10 @@ class SettingsPlanner:
         listeners = [CLIENTS, NODES, *([CONTROLLER] if self._setup.node.is_controller else [])]
         return {node: rules.adapt_settings(each, self._generated, listeners) for node, each in reported.items()}
 
-    def _apply(self, settings: ClusterSettings) -> dict[str, str]:
-        """Plans `settings` plus `--settings` as the node's server.properties, and returns the result.
+    def _apply(self, settings: ClusterSettings) -> tuple[ClusterSettings, dict[str, str]]:
+        """Adds `--settings` to `settings`. Returns the keys to set in server.properties, and the file's whole result.
 
-        If the result is invalid, raises SetupError without planning anything.
+        Raises SetupError if the result is invalid.
         """
         before = self._present or self._generated
         given, warnings = self._select_given(settings)
@@ -136,14 +142,13 @@ class SettingsPlanner:
         if after != before:
             self._check(after)
         changed = [name for name in sorted({*before, *after}) if after.get(name) != before.get(name)]
-        self._setup.override_settings({name: after.get(name) for name in (*changed, *given)})
         warn(*warnings)
         if is_everyone_allowed(after):
             warn(
                 f"with {ALLOW_EVERYONE}=true, every user can use and delete all topics and groups that have no ACL. "
                 f"To require ACLs, remove that line from {self._file} on each node, and restart it"
             )
-        return after
+        return {name: after.get(name) for name in (*changed, *given)}, after
 
     def _select_given(self, settings: ClusterSettings) -> tuple[dict[str, str], list[str]]:
         """Returns the part of `--settings` that applies to a node with these settings, and the warnings about it."""

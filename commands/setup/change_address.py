@@ -15,7 +15,7 @@ from commands.setup.host_keys import HostKeys
 from commands.setup.log_directories import check_can_start
 from commands.setup.members import set_addresses
 from commands.setup.node_settings import choose_ports, read_spec
-from commands.setup.node_setup import NodeSetup
+from commands.setup.node_setup import NodeSetup, WantedFiles
 from commands.setup.plan import Plan, SetupError, say
 
 
@@ -38,15 +38,12 @@ def run(options: argparse.Namespace) -> None:
         controllers.discard(str(node.controller_address))
     key = set_addresses(old_key, {*brokers, node.broker_address}, controllers)
     setup = NodeSetup(Plan(), installation, node, key)
-    if key != old_key:
-        setup.require_restart()
-        setup.must_save_key = True
     check_can_start(installation, node)
     setup.plan_host()
-    setup.plan_files(keys.installed)
+    files = setup.plan_files(keys.installed, WantedFiles(forces_restart=key != old_key, forces_reminder=key != old_key))
     missing: list[str] = []
     setup.plan.add(f"Start node {node.id} at {node.host}", lambda: missing.extend(setup.start_before_others()))
-    setup.plan_watcher()
+    setup.plan_watcher(files.new_receivers)
     if not setup.plan.execute(is_dry_run=options.dry_run):
         return
     if missing:

@@ -31,7 +31,7 @@ from commands.setup.members import (
     wait_until_each_can_stop,
 )
 from commands.setup.node_settings import read_spec
-from commands.setup.node_setup import NodeSetup
+from commands.setup.node_setup import NodeSetup, WantedFiles
 from commands.setup.plan import Plan, SetupError, say
 from commands.setup.rules.growing import check_nodes, choose_voters, find_low_defaults, find_own_member
 from commands.terminal.rows import warn
@@ -45,7 +45,7 @@ def grow(client: Client, options: argparse.Namespace, wait_for_moves: Callable[[
     cluster_id = str(client.retry(client.view).cluster_id)
     local = _find_local_node(plan, options.dir, cluster_id)
     if local is not None and not options.dry_run:
-        local.finish_interrupted_restart()
+        local = local.finish_interrupted_restart()
     cluster = read_membership(client)
     check_nodes(cluster, None if local is None else local.node.id)
     if local is not None:
@@ -86,19 +86,18 @@ def _plan_local_node(local: NodeSetup, cluster: Membership) -> bool:
     member = find_own_member(local.node, cluster)
     keys = HostKeys(local.installation)
     key = keys.choose()
-    local.update_key(cluster.update_addresses(key))
-    local.must_save_key = local.key != key
-    if low := find_low_defaults(member):
-        local.override_settings(low)
-        local.require_restart()  # The file may have them already.
-    if local.needs_restart and not local.is_running:
+    local = local.with_key(cluster.update_addresses(key))
+    low = find_low_defaults(member)
+    if (low or local.installation.restart_marker.exists()) and not local.was_running:
         start = local.installation.format_command("service", "start")
         raise SetupError(f"node {member.id} was started by hand, and cannot be restarted: stop it, and run `{start}`")
-    local.plan_files(keys.installed)
-    if local.needs_restart:
+    # The file may have the new defaults already, while the node still runs with the low ones.
+    wanted = WantedFiles(settings=low, forces_restart=bool(low), forces_reminder=local.key != key)
+    files = local.plan_files(keys.installed, wanted)
+    if files.needs_restart:
         check_can_start(local.installation, local.node)
-        local.plan_start()
-    return local.needs_restart
+        local.plan_start(files, has_new_data=False)
+    return files.needs_restart
 
 
 def _finish(client: Client, growth: ReplicaGrowth, nodes: list[int]) -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 from pathlib import Path
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -19,11 +20,12 @@ from commands.setup import adoption, backup_checks, backup_encryption, backup_mo
 from commands.setup.carried_settings import SettingsPlanner
 from commands.setup.client_files import read_client_ca
 from commands.setup.cluster_key import BACKUP, CA, CREDENTIALS, ClusterKey, create_key, read_key, renew_revisions
+from commands.setup.file_changes import read_settings
 from commands.setup.given_secret import check_used, find_given_secret
 from commands.setup.host_checks import open_installation, read_identity
 from commands.setup.host_keys import HostKeys
 from commands.setup.installation import Installation, rename_durably
-from commands.setup.log_directories import ask_about_empty, check_directories, read_directories
+from commands.setup.log_directories import LogDirectories, ask_about_empty, check_directories, read_directories
 from commands.setup.members import read_membership, set_addresses
 from commands.setup.node_options import (
     choose_node,
@@ -32,10 +34,10 @@ from commands.setup.node_options import (
     share_receivers,
 )
 from commands.setup.node_settings import ADMIN_USER, NodeSpec
-from commands.setup.node_setup import NodeSetup
+from commands.setup.node_setup import NodeSetup, PlannedFiles, WantedFiles
 from commands.setup.plan import Plan, SetupError, say
 from commands.setup.restoring import choose_point, choose_source, plan_restore, replace_outdated_key
-from commands.setup.retention import describe_hold, plan_chosen_retention, plan_first_retention
+from commands.setup.retention import describe_hold, plan_chosen_retention
 from commands.setup.rules.host import Host, HostState, check_data_of_new_cluster, check_no_survivor, require_node
 from commands.setup.summary import describe_host
 from commands.setup.units import choose_user_id
@@ -49,10 +51,20 @@ from commands.setup.users import (
 )
 from commands.terminal.rows import warn
 from common.listing import some_of
+from config.retention_hold import choose_first_retention
 from protocol.extensions.files import RESTORE_IN_PROGRESS
 from storage.backup.points import PointHeader
 
 FIRST_ID = 1
+
+
+class _PlannedNode(NamedTuple):
+    """The result of planning the steps that come before the node's start."""
+
+    setup: NodeSetup
+    files: PlannedFiles
+    has_new_data: bool
+    directories_with_new_disk: LogDirectories | None = None
 
 
 def run(options: argparse.Namespace) -> None:
@@ -64,28 +76,27 @@ def run(options: argparse.Namespace) -> None:
     host = read_host(installation)
     read_option_files(options)
     if options.restore:
-        setup = _plan_restored_cluster(installation, host, options)
-    elif host.may_found_cluster:
-        setup = _plan_new_cluster(installation, host, options)
+        plan_node = _plan_restored_cluster
     else:
-        setup = _plan_existing_cluster(installation, host, options)
-    setup.plan_start()
-    if setup.directories_with_new_disk is not None:
-        leftover_settings.plan_removal(setup, setup.directories_with_new_disk)
+        plan_node = _plan_new_cluster if host.may_found_cluster else _plan_existing_cluster
+    setup, files, has_new_data, directories_with_new_disk = plan_node(installation, host, options)
+    setup.plan_start(files, has_new_data=has_new_data)
+    if directories_with_new_disk is not None:
+        leftover_settings.plan_removal(setup, directories_with_new_disk)
         setup.plan.add(f"Wait until node {setup.node.id} has copied its partitions", lambda: _wait_for_replicas(setup))
     if options.retention is not None:
         plan_chosen_retention(setup, options.retention)
     setup.plan.add(f"Set up the users {' and '.join(BUILT_IN_USERS)}", lambda: _set_users(setup))
     if setup.key.backup_url:
         setup.plan.add(f"Check that the backup to {setup.key.backup_url} works", lambda: _check_backup(setup))
-    setup.plan_watcher()
+    setup.plan_watcher(files.new_receivers)
     if setup.plan.execute(is_dry_run=options.dry_run, is_confirmed=options.yes):
         installation.restore_marker.unlink(missing_ok=True)
-        _print_summary(setup, options)
+        _print_summary(setup, options, was_stopped=has_new_data or not setup.was_running)
         leftover_settings.warn_of_cordon(setup)
 
 
-def _plan_new_cluster(installation: Installation, host: Host, options: argparse.Namespace) -> NodeSetup:
+def _plan_new_cluster(installation: Installation, host: Host, options: argparse.Namespace) -> _PlannedNode:
     unfinished = read_key(installation.founding_key) if host.state is HostState.FOUNDING else None
     source: Path | None = options.adopt and options.adopt.absolute()
     key = unfinished or create_key(generate_cluster_id(SystemRandom()))
@@ -98,16 +109,19 @@ def _plan_new_cluster(installation: Installation, host: Host, options: argparse.
     key = replace(key, cluster_id=cluster_id, user_id=choose_user_id(installation, None))
     key = set_addresses(key, [node.broker_address], [node.controller_address])
     setup, _ = _plan_host(installation, node, _apply_options(installation, options, key, [key]))
-    _plan_files(setup, options, unfinished, installation.founding_key)
+    files = _plan_files(setup, options, unfinished, WantedFiles(key_file=installation.founding_key))
+    has_new_data = False
     if source is not None:
         adoption.plan_adoption(setup, source)
     elif identity is None:
-        setup.plan_format(check_directories(installation, node, cluster_id), founds_cluster=True)
+        directories = check_directories(installation, node, cluster_id)
+        setup.plan_format(directories, founds_cluster=True)
+        has_new_data = node.data in directories.unformatted
     setup.plan.add(f"Store the key as {installation.key}", lambda: _store_key(installation))
-    return setup
+    return _PlannedNode(setup, files, has_new_data)
 
 
-def _plan_existing_cluster(installation: Installation, host: Host, options: argparse.Namespace) -> NodeSetup:
+def _plan_existing_cluster(installation: Installation, host: Host, options: argparse.Namespace) -> _PlannedNode:
     """Finishes an interrupted `init`, or applies new options such as a backup."""
     old = require_node(installation, host, options.host)
     keys = HostKeys(installation)
@@ -122,20 +136,20 @@ def _plan_existing_cluster(installation: Installation, host: Host, options: argp
     if latest is not None and key.backup_url != installed.backup_url:
         backup_checks.check_same_history(setup, latest)
     # Another node may have moved on. Only the option brings the cluster back from there.
-    if key.backup_url and backup_moves.read_marker(installation, key):
-        if options.backup:
-            setup.update_key(renew_revisions(key, BACKUP))
-            setup.must_save_key = True
-            setup.plan_backup_move(keys.candidates)
-    elif key.backup_url:
+    has_moved = bool(key.backup_url and backup_moves.read_marker(installation, key))
+    moves_back = has_moved and bool(options.backup)
+    if moves_back:
+        setup = setup.with_key(renew_revisions(key, BACKUP))
+    if moves_back or (key.backup_url and not has_moved):
         setup.plan_backup_move(keys.candidates)
-    _plan_files(setup, options, installed)
+    has_new_disk = directories.has_new_disk(node)
+    files = _plan_files(setup, options, installed, WantedFiles(forces_restart=has_new_disk, forces_reminder=moves_back))
     backup_encryption.check_change(setup, installed)
     setup.plan_format(directories)
-    return setup
+    return _PlannedNode(setup, files, node.data in directories.unformatted, directories if has_new_disk else None)
 
 
-def _plan_restored_cluster(installation: Installation, host: Host, options: argparse.Namespace) -> NodeSetup:
+def _plan_restored_cluster(installation: Installation, host: Host, options: argparse.Namespace) -> _PlannedNode:
     keys = HostKeys(installation, options.key)
     saved = keys.merge(keys.given or keys.choose_ca(), keys.candidates)
     if host.node is not None:
@@ -149,14 +163,13 @@ def _plan_restored_cluster(installation: Installation, host: Host, options: argp
     # The restored cluster's key is newer than all that the old machines have.
     key = renew_revisions(_apply_options(installation, options, key, keys.candidates), CA, BACKUP, CREDENTIALS)
     setup, _ = _plan_host(installation, node, key)
-    setup.must_save_key = True
-    _plan_files(setup, options, keys.installed, point=point)
+    files = _plan_files(setup, options, keys.installed, WantedFiles(forces_reminder=True), point)
     if point is not None:
         if not (node.data / RESTORE_IN_PROGRESS).exists():
             ask_about_empty(setup.plan, check_directories(installation, node, key.cluster_id))
         plan_restore(setup, point, options)
     setup.plan_backup_move(keys.candidates)  # Only now, because a restore that fails has moved nothing.
-    return setup
+    return _PlannedNode(setup, files, has_new_data=point is not None)
 
 
 def _check_no_survivor(installation: Installation, host: Host, node: NodeSpec) -> None:
@@ -193,19 +206,21 @@ def _plan_files(
     setup: NodeSetup,
     options: argparse.Namespace,
     old_key: ClusterKey | None,
-    key_file: Path | None = None,
+    wanted: WantedFiles,
     point: PointHeader | None = None,
-) -> None:
+) -> PlannedFiles:
     """Plans the node's settings and generated files for `init`. `point` is the backup point to restore, if any."""
-    if options.backup_credentials:
-        setup.override_credentials()
-    setup.upgrade_defaults()
-    SettingsPlanner(setup, options.given_settings).plan_new_member({} if point is None else point.known_settings)
-    if point is not None:
-        plan_first_retention(setup, options.retention, are_settings_known=point.has_settings)
-    elif options.adopt and key_file is not None:
-        plan_first_retention(setup, options.retention, are_settings_known=False)
-    setup.plan_files(old_key, key_file=key_file, receivers=options.receivers)
+    credentials = setup.key.backup_variables if options.backup_credentials else {}
+    wanted = wanted._replace(credentials=credentials, receivers=options.receivers).with_new_defaults(setup.installation)
+    planner = SettingsPlanner(setup, options.given_settings)
+    wanted = wanted.with_settings(planner.plan_new_member({} if point is None else point.known_settings))
+    if point is not None or (options.adopt and wanted.key_file is not None):
+        # The node first starts on restored or adopted data. If its former settings are unknown, retention is suspended.
+        planned = {**read_settings(setup.installation.server_settings), **wanted.settings}
+        settings = {name: value for name, value in planned.items() if value is not None}
+        is_known = point is not None and point.has_settings
+        wanted = wanted.with_settings(choose_first_retention(settings, options.retention, are_settings_known=is_known))
+    return setup.plan_files(old_key, wanted)
 
 
 def _store_key(installation: Installation) -> None:
@@ -256,11 +271,11 @@ def _check_backup(setup: NodeSetup) -> None:
             warn(f"the backup is not checked, because node {some_of(down)} is down")
 
 
-def _print_summary(setup: NodeSetup, options: argparse.Namespace) -> None:
+def _print_summary(setup: NodeSetup, options: argparse.Namespace, *, was_stopped: bool) -> None:
     installation = setup.installation
     node = setup.node
     key = setup.key
-    advice = f"Save {installation.key} again," if setup.must_save_key else f"Keep a copy of {installation.key}"
+    advice = f"Save {installation.key} again," if setup.plan.has_reminded else f"Keep a copy of {installation.key}"
     say(f"Node {node.id} of cluster {key.cluster_id} serves {Address(node.host, node.ports.clients)}.", "")
     if options.adopt:
         say(
@@ -280,5 +295,5 @@ def _print_summary(setup: NodeSetup, options: argparse.Namespace) -> None:
     )
     if options.restore:
         say("Next, `barnabas join` the other machines with this key, which has the new address, and grow the cluster.")
-    elif not setup.is_running:
+    elif was_stopped:
         say(f"Next, create the settings of an application: {installation.format_command('client', 'NAME')}")

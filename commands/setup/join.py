@@ -33,7 +33,7 @@ from commands.setup.node_options import (
     share_receivers,
 )
 from commands.setup.node_settings import REPLICAS, choose_ports
-from commands.setup.node_setup import NodeSetup
+from commands.setup.node_setup import NodeSetup, WantedFiles
 from commands.setup.peer_checks import check_own_ports, warn_of_faulty_nodes
 from commands.setup.plan import Plan, SetupError, say
 from commands.setup.rules import joining
@@ -41,6 +41,7 @@ from commands.setup.rules.backups import ReportedBackup, read_reported, select_r
 from commands.setup.summary import describe_host
 from commands.terminal.rows import warn
 from common.listing import some_of
+from config.cluster_settings import ClusterSettings
 from config.restore_keys import GENERATION
 from credentials.errors import HandshakeError
 
@@ -59,20 +60,26 @@ def run(options: argparse.Namespace) -> None:
         node = node._replace(is_controller=options.vote or keeps_role or joining.needs_controller(node.id, cluster))
         setup = NodeSetup(Plan(), installation, node, key)
         setup.plan_host()
-        joining.check_id(node, cluster, is_running=setup.is_running, has_data=has_data)
+        joining.check_id(node, cluster, is_running=setup.was_running, has_data=has_data)
         _check_same_history(setup, cluster, directories)
         joining.check_same_network(node, cluster)
         warn_of_faulty_nodes(client, client.view().nodes.keys() - {node.id})
         check_members_reachable(cluster)
-        _update_key(setup, cluster, keys, options, has_data=has_data)
+        key, must_save_key = _update_key(setup, cluster, keys, options, has_data=has_data)
+        setup = setup.with_key(key)
         _plan_backup_access(setup, cluster, has_data=has_data)
-        _plan_settings(setup, client, cluster, options.given_settings)
-        setup.upgrade_defaults()
-        setup.plan_files(keys.installed, receivers=options.receivers)
+        own = [read_reported(each.settings) for each in cluster.serving if each.id == node.id]
+        wanted = WantedFiles(
+            settings=_choose_settings(setup, client, cluster, options.given_settings),
+            receivers=options.receivers,
+            forces_restart=directories.has_new_disk(node) or not all(each.matches(key) for each in own),
+            forces_reminder=must_save_key,
+        )
+        files = setup.plan_files(keys.installed, wanted.with_new_defaults(installation))
         if not has_data:
             _ask_about_only_copies(setup, client)
         setup.plan_format(directories)
-        setup.plan_start()
+        setup.plan_start(files, has_new_data=not has_data)
         leftover_settings.plan_removal(setup, directories, is_new_member=node.id not in cluster.members)
         setup.plan.add(
             f"Check that the other nodes reach node {node.id}",
@@ -91,7 +98,7 @@ def run(options: argparse.Namespace) -> None:
                 "Check that all nodes have the same backup",
                 lambda: backup_checks.check_agreement(setup, cluster, keys.candidates),
             )
-        setup.plan_watcher()
+        setup.plan_watcher(files.new_receivers)
         if setup.plan.execute(is_dry_run=options.dry_run, is_confirmed=options.yes):
             installation.restore_marker.unlink(missing_ok=True)
             _print_summary(setup, cluster, has_asked_for_vote=options.vote)
@@ -132,38 +139,32 @@ def _check_same_history(setup: NodeSetup, cluster: Membership, directories: LogD
         joining.check_remaining_disks(setup.installation, node.id, used, cluster)
 
 
-def _choose_key(setup: NodeSetup, cluster: Membership, keys: HostKeys, *, has_data: bool) -> ClusterKey:
+def _update_key(
+    setup: NodeSetup, cluster: Membership, keys: HostKeys, options: argparse.Namespace, *, has_data: bool
+) -> tuple[ClusterKey, bool]:
+    """Returns the cluster key with the running cluster's addresses and backup, and whether the user must save it again.
+
+    The running cluster's values are newer than those of a saved key.
+    """
+    node = setup.node
     running = [read_reported(each.settings) for each in cluster.serving]
     if has_data and keys.installed is not None:  # A stopped node would start with it.
         running.append(ReportedBackup(keys.installed.backup_url, keys.installed.secret_id))
-    key = keys.merge(setup.key, select_running(keys.candidates, running) if running else keys.candidates)
+    chosen = keys.merge(setup.key, select_running(keys.candidates, running) if running else keys.candidates)
     newest = max(keys.candidates, key=lambda each: each.revision_of(BACKUP))
-    if newest.backup_url and newest.backup != key.backup:
+    is_backup_unused = bool(newest.backup_url) and newest.backup != chosen.backup
+    if is_backup_unused:
         warn(
             f"the cluster does not use the key's backup at {newest.backup_url}, so this node gets the cluster's "
-            f"({key.backup_url or 'none'}). `barnabas init HOST --backup URL` changes that"
+            f"({chosen.backup_url or 'none'}). `barnabas init HOST --backup URL` changes that"
         )
-        setup.must_save_key = True
-    if key.serial < max(each.serial for each in keys.candidates):
+    if chosen.serial < max(each.serial for each in keys.candidates):
         warn("the cluster was restored with a key that had been replaced: run `barnabas replace-key` again")
-    if any(each.id == setup.node.id and not read_reported(each.settings).matches(key) for each in cluster.serving):
-        setup.require_restart()
-    return key
-
-
-def _update_key(
-    setup: NodeSetup, cluster: Membership, keys: HostKeys, options: argparse.Namespace, *, has_data: bool
-) -> None:
-    """Updates the cluster key with the running cluster's addresses and backup, which are newer than those of a saved
-    key.
-    """
-    node = setup.node
-    chosen = _choose_key(setup, cluster, keys, has_data=has_data)
     check_used(find_given_secret(setup.installation, options, chosen, keys.candidates), chosen)
     key = cluster.update_addresses(share_receivers(chosen, options.receivers), without=node.id)
-    setup.must_save_key |= key.watch_variables != chosen.watch_variables
     own = [node.controller_address] if node.is_controller else []
-    setup.update_key(set_addresses(key, [*key.brokers, node.broker_address], [*key.controllers, *own]))
+    key = set_addresses(key, [*key.brokers, node.broker_address], [*key.controllers, *own])
+    return key, is_backup_unused or key.watch_variables != chosen.watch_variables
 
 
 def _plan_backup_access(setup: NodeSetup, cluster: Membership, *, has_data: bool) -> None:
@@ -187,17 +188,17 @@ def _plan_backup_access(setup: NodeSetup, cluster: Membership, *, has_data: bool
     backup_store.plan_folder_access(setup.plan, setup.installation, key)
 
 
-def _plan_settings(setup: NodeSetup, client: Client, cluster: Membership, given: GivenSettings | None) -> None:
+def _choose_settings(
+    setup: NodeSetup, client: Client, cluster: Membership, given: GivenSettings | None
+) -> ClusterSettings:
     joining.check_settings_known(cluster, has_file=setup.installation.is_set_up)
     reported = {each.id: ask_for_settings(client, each.id) for each in cluster.serving}
     planner = SettingsPlanner(setup, given)
-    if setup.node.id in cluster.members:
-        planner.plan_rejoin(reported)
-    else:
-        planner.plan_new_member(reported)
+    overrides = planner.plan_rejoin(reported) if setup.node.id in cluster.members else planner.plan_new_member(reported)
     down = sorted(cluster.members.keys() - {*reported, setup.node.id})
     if down and not setup.installation.is_set_up:
         warn(f"node {some_of(down)} is down, so its settings are not copied: run `barnabas doctor` when it is back")
+    return overrides
 
 
 def _ask_about_only_copies(setup: NodeSetup, client: Client) -> None:
@@ -212,7 +213,7 @@ def _ask_about_only_copies(setup: NodeSetup, client: Client) -> None:
 def _print_summary(setup: NodeSetup, before: Membership, *, has_asked_for_vote: bool) -> None:
     node = setup.node
     say(f"Node {node.id} has joined cluster {setup.key.cluster_id}.", "", *describe_host(setup.installation, node), "")
-    if setup.must_save_key:
+    if setup.plan.has_reminded:
         say(f"Save {setup.installation.key} again: it has changed.")
     if len(before.votes.voters) == 1:
         first = before.members[next(iter(before.votes.voters))]

@@ -20,6 +20,10 @@ class LogDirectories(NamedTuple):
     formatted: list[Path]
     unformatted: list[Path]
 
+    def has_new_disk(self, node: NodeSpec) -> bool:
+        """Whether some directory is unformatted, although the node keeps its metadata directory."""
+        return bool(self.unformatted) and node.data not in self.unformatted
+
 
 def list_directories(installation: Installation, node: NodeSpec) -> list[Path]:
     """Returns the node's log directories, beginning with the metadata directory.

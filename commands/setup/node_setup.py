@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from copy import copy
 from functools import partial
 from pathlib import Path
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -15,7 +17,7 @@ from client.topics import all_topics
 from commands.setup import backup_moves
 from commands.setup.cluster_key import ClusterKey
 from commands.setup.environment_file import find_misread_lines
-from commands.setup.file_changes import FileChange, plan_content, plan_settings, read_settings
+from commands.setup.file_changes import FileChange, plan_content, plan_settings
 from commands.setup.host_checks import check_ports_free, check_service_access, check_unused
 from commands.setup.installation import FOR_SERVICE, PRIVATE, PUBLIC, SERVICE_USER, Installation
 from commands.setup.key_changes import (
@@ -38,7 +40,7 @@ from commands.setup.node_settings import (
     load_config,
     read_spec,
 )
-from commands.setup.plan import Plan, SetupError, say, wait_until_clear
+from commands.setup.plan import Plan, SetupError, wait_until_clear
 from commands.setup.receiver_check import try_receivers
 from commands.setup.rules.backups import URL_KEY
 from commands.setup.services import NODE_UNIT, WATCH_UNIT, find_services, run_as_service
@@ -49,96 +51,74 @@ from common.quantities import pluralize
 from config.gateway import REST_HTTPS_KEY
 
 
+class WantedFiles(NamedTuple):
+    """What a command asks of `NodeSetup.plan_files`, besides the files that follow from the node and its key."""
+
+    settings: Mapping[str, str | None] = {}
+    """The keys to set in server.properties, even over the user's edits. None removes a key."""
+    credentials: Mapping[str, str] = {}
+    """The variables to set in node.env, even over the user's edits."""
+    receivers: Mapping[str, str] = {}
+    """This host's own alert receivers, as variables for watch.env."""
+    key_file: Path | None = None
+    """For a new cluster, the temporary path to which the key is written instead of cluster.key."""
+    is_upgrade: bool = False
+    forces_restart: bool = False
+    forces_reminder: bool = False
+    """Whether to remind the user to save the key even if its CA, backup and alert receivers stay the same."""
+
+    def with_settings(self, settings: Mapping[str, str | None]) -> WantedFiles:
+        return self._replace(settings={**self.settings, **settings})
+
+    def with_new_defaults(self, installation: Installation) -> WantedFiles:
+        """Returns a copy that also applies this release's new defaults to existing files.
+
+        An existing REST proxy stays on plain HTTP despite the new HTTPS default, because its clients have the old URL.
+        """
+        wanted = self._replace(is_upgrade=True)
+        config = load_config(installation) if installation.is_set_up else None
+        if config is None or config.gateway_rest_port < 0 or REST_HTTPS_KEY in config.original:
+            return wanted
+        warn(
+            "the REST proxy keeps taking passwords over plain HTTP, unless it has a key store of its own. Set "
+            f"{REST_HTTPS_KEY}=true in {installation.server_settings}, and give its clients an https:// URL"
+        )
+        return wanted.with_settings({REST_HTTPS_KEY: "false"})
+
+
+class PlannedFiles(NamedTuple):
+    """What the steps after `NodeSetup.plan_files` need to know about the planned file changes."""
+
+    needs_restart: bool
+    new_receivers: Mapping[str, str]
+    """The alert receivers that are new to this host, and so get a test message."""
+
+
 class NodeSetup:
     """Plans and runs the steps that bring a host's node to the state that `node` and `key` describe.
 
-    Each `plan_` method runs its checks, and adds steps to `plan`.
+    The object never changes. Each `plan_` method runs its checks, and adds steps to `plan`.
     """
 
     def __init__(self, plan: Plan, installation: Installation, node: NodeSpec, key: ClusterKey) -> None:
-        self.plan = plan
-        self.installation = installation
-        self.node = node
-        self._key = key
-        self.services = find_services(installation)
-        self._is_running = self.services.node.is_running()
-        self._needs_restart = installation.restart_marker.exists()
-        self._overrides: dict[str, str | None] = {}
-        self._overrides_credentials = False
-        self._is_upgrade = False
-        self._has_planned_files = False
-        self._new_receivers: dict[str, str] = {}
-        self.directories_with_new_disk: LogDirectories | None = None
-        """The node's log directories, if `plan_format` adds a new one to a node that keeps its metadata. Otherwise
-        None.
-        """
-        self.must_save_key = False
-        """Whether the user must be reminded to save the cluster key again.
+        self.plan: Final = plan
+        self.installation: Final = installation
+        self.node: Final = node
+        self.key = key
+        self.services: Final = find_services(installation)
+        self.was_running: Final = self.services.node.is_running()
 
-        `plan_files` sets this if the CA, the backup or an alert receiver changes. To force the reminder for another
-        change, set it before calling `plan_files`.
-        """
-
-    @property
-    def key(self) -> ClusterKey:
-        return self._key
-
-    @property
-    def is_running(self) -> bool:
-        """Whether the node was running when the command started, and the command does not replace its data."""
-        return self._is_running
-
-    @property
-    def needs_restart(self) -> bool:
-        return self._needs_restart
-
-    def update_key(self, key: ClusterKey) -> None:
-        assert not self._has_planned_files and key.cluster_id == self._key.cluster_id
-        self._key = key
-
-    def override_settings(self, settings: Mapping[str, str | None]) -> None:
-        """Sets keys of server.properties, even over the user's edits. None removes a key."""
-        assert not self._has_planned_files
-        self._overrides.update(settings)
-
-    def override_credentials(self) -> None:
-        """Sets the key's credentials in node.env, even over the user's edits."""
-        assert not self._has_planned_files
-        self._overrides_credentials = True
-
-    def read_planned_settings(self) -> dict[str, str]:
-        """Returns the present server.properties, if any, with the overrides so far."""
-        settings = {**read_settings(self.installation.server_settings), **self._overrides}
-        return {name: value for name, value in settings.items() if value is not None}
-
-    def upgrade_defaults(self) -> None:
-        """Makes `plan_files` apply this release's new defaults to existing files."""
-        assert not self._has_planned_files
-        self._is_upgrade = True
-        if self.installation.is_set_up:
-            self._keep_scheme_of_rest_proxy()
+    def with_key(self, key: ClusterKey) -> NodeSetup:
+        """Returns a copy that has another key of the same cluster, and adds its steps to the same plan."""
+        assert key.cluster_id == self.key.cluster_id
+        other = copy(self)
+        other.key = key
+        return other
 
     def list_new_defaults(self) -> list[FileChange]:
-        """Returns only the file changes that this release's new defaults cause, without missing files and
-        certificates.
-        """
-        self.upgrade_defaults()
-        return [each for each in self._plan_generated_files(self.node, self.key, {}, {}) if each.values is not None]
-
-    def _keep_scheme_of_rest_proxy(self) -> None:
-        """Keeps an existing REST proxy on plain HTTP despite the new HTTPS default, because its clients have the old
-        URL.
-        """
-        config = load_config(self.installation)
-        if config.gateway_rest_port >= 0 and REST_HTTPS_KEY not in config.original:
-            self.override_settings({REST_HTTPS_KEY: "false"})
-            warn(
-                "the REST proxy keeps taking passwords over plain HTTP, unless it has a key store of its own. Set "
-                f"{REST_HTTPS_KEY}=true in {self.installation.server_settings}, and give its clients an https:// URL"
-            )
-
-    def require_restart(self) -> None:
-        self._needs_restart = True
+        """Returns the edits that this release's new defaults cause in the node's existing settings files."""
+        wanted = WantedFiles().with_new_defaults(self.installation)
+        return [each for each in self._plan_generated_files(self.node, self.key, wanted, {}) if each.values is not None]
 
     def connect(self) -> Client:
         return connect_with_key(self.key, [self.node.broker_address, *self.key.brokers])
@@ -146,7 +126,7 @@ class NodeSetup:
     def plan_host(self) -> None:
         for file in filter(Path.exists, (self.installation.node_variables, self.installation.watch_variables)):
             warn(*find_misread_lines(file, is_for_systemd=self.installation.is_system))
-        if not self.is_running:
+        if not self.was_running:
             check_unused(self.node.find_data())
             check_ports_free(self.node)
         elif self.node.is_controller and self.installation.is_set_up and not read_spec(self.installation).is_controller:
@@ -166,31 +146,21 @@ class NodeSetup:
             move = partial(backup_moves.record_move, self.installation, self.key, left)
             self.plan.add(f"Note the new URL in the backup at {urls}", move)
 
-    def plan_files(
-        self, old_key: ClusterKey | None, *, key_file: Path | None = None, receivers: Mapping[str, str] | None = None
-    ) -> None:
-        """Plans writing the cluster key and the node's generated files, and notes whether the node must restart.
+    def plan_files(self, old_key: ClusterKey | None, wanted: WantedFiles) -> PlannedFiles:
+        """Plans writing the cluster key and the node's generated files.
 
-        `old_key` is the key from which the present files were generated. `receivers` are this host's own alert
-        receivers. For a new cluster, `key_file` is the temporary path to which the key is written instead of
-        cluster.key.
+        `old_key` is the key from which the present files were generated.
         """
         installation = self.installation
         old_node = read_spec(installation) if installation.is_set_up else self.node
         stored = installation.read_key()
         applied = installation.read_applied_key()
         before = [each for each in (applied, old_key, stored) if each is not None]
-        self._overrides |= self._move_first_directory(old_node) | {URL_KEY: self.key.backup_url}
+        wanted = wanted.with_settings(self._move_first_directory(old_node) | {URL_KEY: self.key.backup_url})
         if applied is None and stored is not None:
             warn(*find_unapplied_variables(installation, old_key or stored, self.key))
-        variables = choose_node_variables(installation, self.key, before)
-        if self._overrides_credentials:
-            variables |= self.key.backup_variables
-        changes = self._plan_generated_files(old_node, old_key or self.key, receivers or {}, variables)
-        self._has_planned_files = True
-        # A host that joins takes its receivers from the key, and may have no way out to them.
-        inherited = {} if installation.watch_variables.exists() else self.key.watch_variables
-        self._new_receivers = {**inherited, **(receivers or {})}
+        variables = {**choose_node_variables(installation, self.key, before), **wanted.credentials}
+        changes = self._plan_generated_files(old_node, old_key or self.key, wanted, variables)
         read_at_start = (
             installation.server_settings,
             installation.node_store,
@@ -198,22 +168,28 @@ class NodeSetup:
             installation.node_variables,
             UNIT_FOLDER / NODE_UNIT,
         )
-        # The user may have put the new URL into the file already, without a restart.
-        if _affects(changes, read_at_start) or (applied or stored or self.key).backup != self.key.backup:
-            self.require_restart()
-        if key_file is None:
+        needs_restart = (
+            wanted.forces_restart
+            or installation.restart_marker.exists()
+            or _affects(changes, read_at_start)
+            # The user may have put the new URL into the file already, without a restart.
+            or (applied or stored or self.key).backup != self.key.backup
+        )
+        if wanted.key_file is None:
             first, last = plan_key_files(installation, self.key, old_key)
-            notice = build_notice(installation, self.key, before, is_required=self.must_save_key)
+            notice = build_notice(installation, self.key, before, is_required=wanted.forces_reminder)
             if not notice and installation.key_notice.exists():
                 notice = installation.key_notice.read_text("utf-8").splitlines()
         else:
-            first, last, notice = plan_key_file(key_file, self.key, old_key), [], []
-        self.must_save_key = bool(notice)
+            first, last, notice = plan_key_file(wanted.key_file, self.key, old_key), [], []
         self.plan.after_success = partial(installation.key_notice.unlink, missing_ok=True)
         if first or changes or last or notice:
             details = [line for each in (*first, *changes, *last) for line in each.description]
-            write = partial(self._write, first, notice, [*changes, *last])
+            write = partial(self._write, first, notice, [*changes, *last], needs_restart=needs_restart)
             self.plan.add(f"Write the files in {installation.folder}", write, details)
+        # A host that joins takes its receivers from the key, and may have no way out to them.
+        inherited = {} if installation.watch_variables.exists() else self.key.watch_variables
+        return PlannedFiles(needs_restart, {**inherited, **wanted.receivers})
 
     def _move_first_directory(self, old_node: NodeSpec) -> dict[str, str | None]:
         """Returns the settings that move the metadata directory to the one from `--data`, and keep the other log
@@ -229,7 +205,7 @@ class NodeSetup:
         }
 
     def _plan_generated_files(
-        self, old_node: NodeSpec, old_key: ClusterKey, receivers: Mapping[str, str], variables: Mapping[str, str | None]
+        self, old_node: NodeSpec, old_key: ClusterKey, wanted: WantedFiles, variables: Mapping[str, str | None]
     ) -> list[FileChange]:
         installation = self.installation
         key = self.key
@@ -245,51 +221,50 @@ class NodeSetup:
             if not (store.exists() and authority.has_issued(store.read_bytes(), host)):
                 changes += plan_content(store, authority.issue(name, host), FOR_SERVICE)
         changes += plan_content(installation.admin_password, f"{key.derive_password(ADMIN_USER)}\n", FOR_SERVICE)
-        plan_file = partial(plan_settings, is_upgrade=self._is_upgrade)
+        plan_file = partial(plan_settings, is_upgrade=wanted.is_upgrade)
         changes += plan_file(
             installation.node_variables, old_key.node_variables, key.node_variables, PRIVATE, variables
         )
         changes += plan_file(
-            installation.watch_variables, old_key.watch_variables, key.watch_variables, PRIVATE, receivers
+            installation.watch_variables, old_key.watch_variables, key.watch_variables, PRIVATE, wanted.receivers
         )
         if installation.is_system:
-            changes += plan_units(installation, old_node.data, self.node.data, is_upgrade=self._is_upgrade)
+            changes += plan_units(installation, old_node.data, self.node.data, is_upgrade=wanted.is_upgrade)
         for file, build, overrides in (
             (installation.admin_settings, build_admin_settings, {}),
             (installation.registry_settings, build_registry_settings, {}),
-            (installation.server_settings, build_server_settings, self._overrides),  # Last: it has `old_node`.
+            (installation.server_settings, build_server_settings, wanted.settings),  # Last: it has `old_node`.
         ):
             before = build(installation, old_node, old_key)
             changes += plan_file(file, before, build(installation, self.node, key), FOR_SERVICE, overrides)
         # The CA is written after the passwords, so that a repeated command still sees that they have to change.
         return changes + (plan_content(installation.ca, authority.pem, PUBLIC) if has_new_ca else [])
 
-    def _write(self, keys: Sequence[FileChange], notice: Sequence[str], changes: Sequence[FileChange]) -> None:
+    def _write(
+        self, keys: Sequence[FileChange], notice: Sequence[str], changes: Sequence[FileChange], *, needs_restart: bool
+    ) -> None:
         """Writes the cluster key, prints the reminder to save it, and then writes the generated files.
 
         With this order, the node never has a secret that the owner was not told to save.
         """
-        if self.needs_restart:
+        if needs_restart:
             self.installation.write(self.installation.restart_marker, b"")
         if notice:
             self.installation.write(self.installation.key_notice, "\n".join(notice).encode(errors="backslashreplace"))
         for each in keys:
             self.installation.write(each.file.resolve(), each.content, each.mode)
         if notice:
-            self.announce_key(notice)
+            self.plan.remind(notice)
         if _affects(changes, (self.installation.watch_variables, UNIT_FOLDER / WATCH_UNIT)):
             self.services.watcher.stop()
         for each in changes:
             self.installation.write(each.file.resolve(), each.content, each.mode)
 
-    def announce_key(self, notice: Sequence[str] = ()) -> None:
-        self.must_save_key = True
-        say(*(f"      {line}" for line in notice or build_notice(self.installation, self.key, [], is_required=True)))
-
     def plan_format(self, directories: LogDirectories, *, founds_cluster: bool = False) -> None:
         """Plans to format the unformatted log directories.
 
-        If the metadata directory is not among them, a running node is not stopped for this. It is restarted afterwards.
+        If the metadata directory is not among them, a running node is not stopped for this. It must restart
+        afterwards (`WantedFiles.forces_restart`).
         """
         installation = self.installation
         words = [f"--cluster-id={self.key.cluster_id}", f"--config={installation.server_settings}"]
@@ -307,8 +282,6 @@ class NodeSetup:
         if self.node.data in directories.unformatted:
             self.plan_new_data(text, format_directories)
         elif directories.unformatted:
-            self.directories_with_new_disk = directories
-            self.require_restart()
             self.plan.add(text, format_directories)
 
     def plan_new_data(self, text: str, fill: Callable[[], None], details: Sequence[str] = ()) -> None:
@@ -318,7 +291,6 @@ class NodeSetup:
             self._prepare_directories()
             fill()
 
-        self._is_running = False
         self.plan.add(text, run, details)
 
     def _prepare_directories(self) -> None:
@@ -326,15 +298,17 @@ class NodeSetup:
         for each in list_directories(self.installation, self.node):
             self.installation.give_to_service(each)
 
-    def plan_start(self) -> None:
+    def plan_start(self, files: PlannedFiles, *, has_new_data: bool) -> None:
         """Plans to start the node, to restart it if needed, or to check that it is ready.
+
+        `has_new_data` says that an earlier step stops the node and fills its directories (`plan_new_data`).
 
         Before a restart, the step waits until the node can stop without an outage. It does not wait if the quorum
         depends on this node, because an outage is then unavoidable.
         """
-        if not self.is_running:
+        if has_new_data or not self.was_running:
             self.plan.add(f"Start node {self.node.id}", self.start_and_wait)
-        elif self.needs_restart:
+        elif files.needs_restart:
             self.plan.add(f"Restart node {self.node.id} with its new settings", self._restart_without_outage)
         else:
             self.plan.add(f"Check that node {self.node.id} is ready", self.start_and_wait)
@@ -347,13 +321,14 @@ class NodeSetup:
                     wait_until_each_can_stop(client, [self.node.id], unavoidable)
         self.start_and_wait()
 
-    def finish_interrupted_restart(self) -> None:
-        if self.is_running or self.needs_restart:
-            if not self.is_running:
-                self.start()
-                self._is_running = True
-                self._needs_restart = False
+    def finish_interrupted_restart(self) -> NodeSetup:
+        """Starts the node if an interrupted restart has left it stopped. Returns the setup for the state after that."""
+        if self.was_running:
             self.wait_until_responding(str(self.node.broker_address))
+        elif self.installation.restart_marker.exists():
+            self.start_and_wait()
+            return NodeSetup(self.plan, self.installation, self.node, self.key)
+        return self
 
     def start_and_wait(self) -> None:
         self.start()
@@ -449,11 +424,11 @@ class NodeSetup:
         if offline := [topic.name for topic in topics if any(each.leader is None for each in topic.partitions)]:
             warn(f"partitions of {some_of(offline)} have no leader: `barnabas doctor` says what to do")
 
-    def plan_watcher(self) -> None:
+    def plan_watcher(self, new_receivers: Mapping[str, str]) -> None:
         if self.installation.is_set_up and self.services.watcher.is_running():
             self.plan.after_failure = self.services.watcher.start
-        if self._new_receivers:
-            self.plan.add("Send the receivers a test", partial(try_receivers, self.installation, self._new_receivers))
+        if new_receivers:
+            self.plan.add("Send the receivers a test", partial(try_receivers, self.installation, new_receivers))
         self.plan.add("Start the watcher, unless it runs", self.services.watcher.start)
 
 

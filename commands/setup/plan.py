@@ -35,6 +35,7 @@ class Plan:
         self.after_failure: Callable[[], object] = lambda: None
         """The function to call if a step fails or is interrupted."""
         self.after_success: Callable[[], object] = lambda: None
+        self.has_reminded = False
 
     def ask(self, question: str) -> None:
         """Adds a question to the plan's confirmation prompt. One answer confirms all questions."""
@@ -42,6 +43,11 @@ class Plan:
 
     def add(self, text: str, run: Callable[[], object], details: Sequence[str] = ()) -> None:
         self.steps.append(Step(text, run, details))
+
+    def remind(self, lines: Sequence[str]) -> None:
+        """Prints a reminder during a step, and sets `has_reminded`, so that the command's summary can repeat it."""
+        self.has_reminded = True
+        say(*(f"      {line}" for line in lines))
 
     def execute(self, *, is_dry_run: bool, is_confirmed: bool = False) -> bool:
         """Prints the plan, asks for confirmation if needed, and runs the steps. Returns False for a dry run."""

@@ -26,7 +26,7 @@ from commands.setup.log_directories import check_can_start
 from commands.setup.members import Membership, connect_with_key, read_membership
 from commands.setup.node_options import read_host, read_option_files
 from commands.setup.node_settings import load_config, read_spec
-from commands.setup.node_setup import NodeSetup
+from commands.setup.node_setup import NodeSetup, WantedFiles
 from commands.setup.plan import Plan, SetupError, say
 from commands.setup.rules.host import HostState
 from commands.setup.rules.keys import check_can_create_key, check_is_new
@@ -61,16 +61,14 @@ def run(options: argparse.Namespace) -> None:
     check_can_start(installation, setup.node)
     setup.plan_host()
     has_tokens = bool(load_config(installation).delegation_token_secret_key)
-    if has_tokens:
-        setup.override_settings({REVOCATION_KEY: "true"})
-    setup.plan_files(old_key)
+    files = setup.plan_files(old_key, WantedFiles(settings={REVOCATION_KEY: "true"} if has_tokens else {}))
     missing: list[str] = []
     plan.add(f"Restart node {setup.node.id} with the new key", lambda: missing.extend(setup.start_before_others()))
     if has_tokens:
         plan.add("End all delegation tokens, once all controllers have the key", lambda: _end_tokens(setup, missing))
-    setup.plan_watcher()
+    setup.plan_watcher(files.new_receivers)
     if plan.execute(is_dry_run=options.dry_run, is_confirmed=options.yes):
-        _print_summary(setup, missing, is_first=options.key is None, is_changed=setup.must_save_key)
+        _print_summary(setup, missing, is_first=options.key is None, is_changed=plan.has_reminded)
         if key.backup_variables and key.backup_variables == old_key.backup_variables and options.key is None:
             say(
                 "The old key also has the backup's credentials: replace them with `barnabas init --backup-credentials`."

@@ -1,7 +1,4 @@
-"""Sets a cluster's default retention (`init --retention`).
-
-For restored or adopted data whose former settings are unknown, retention is suspended instead.
-"""
+"""Sets a cluster's default retention (`init --retention`), and warns while retention is suspended."""
 
 from __future__ import annotations
 
@@ -10,13 +7,7 @@ from commands.setup.members import read_broker_settings
 from commands.setup.node_setup import NodeSetup
 from commands.setup.plan import wait_until_clear
 from common.quantities import duration_text
-from config.retention_hold import RETENTION_MS, choose_first_retention, is_held
-
-
-def plan_first_retention(setup: NodeSetup, chosen_ms: int | None, *, are_settings_known: bool) -> None:
-    """Plans the retention with which a node first starts on restored or adopted data. Call it before `plan_files`."""
-    settings = setup.read_planned_settings()
-    setup.override_settings(choose_first_retention(settings, chosen_ms, are_settings_known=are_settings_known))
+from config.retention_hold import RETENTION_MS, is_held
 
 
 def plan_chosen_retention(setup: NodeSetup, retention_ms: int) -> None:

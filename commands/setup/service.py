@@ -49,7 +49,7 @@ def run(options: argparse.Namespace) -> None:
         plan.add("Start the node", start)
         if options.action == "restart":  # Until now it has run, to report a node that never becomes ready.
             plan.add("Stop the watcher", services.watcher.stop)
-        setup.plan_watcher()
+        setup.plan_watcher({})
         plan.after_failure = services.watcher.start
     if plan.execute(is_dry_run=options.dry_run) and missing:
         say(

@@ -10,7 +10,7 @@ from commands.setup.file_changes import read_settings
 from commands.setup.installation import Installation
 from commands.setup.node_options import read_given_settings
 from commands.setup.node_settings import NodeSpec, Ports, build_server_settings
-from commands.setup.node_setup import NodeSetup
+from commands.setup.node_setup import NodeSetup, WantedFiles
 from commands.setup.plan import Plan, SetupError
 from commands.setup.rules import settings as rules
 from config.cluster_settings import report_settings
@@ -51,8 +51,8 @@ def generate(tmp_path):
         setup = NodeSetup(Plan(), installation, node, KEY)
         planner = SettingsPlanner(setup, None if given is None else read_given_settings(tmp_path / "given"))
         reported = {number: report_settings(edit(each), {}) for number, each in zip((1, 2, 4), others, strict=False)}
-        (planner.plan_rejoin if is_rejoin else planner.plan_new_member)(reported)
-        setup.plan_files(None)
+        settings = (planner.plan_rejoin if is_rejoin else planner.plan_new_member)(reported)
+        setup.plan_files(None, WantedFiles(settings))
         setup.plan.execute(is_dry_run=False)
         written = read_settings(installation.server_settings)
         return {name: written.get(name) for name in {*defaults, *written} if written.get(name) != defaults.get(name)}

@@ -11,7 +11,7 @@ from commands.setup.default_changes import DEFAULT_CHANGES, DefaultChange
 from commands.setup.file_changes import plan_settings, read_settings
 from commands.setup.installation import SYSTEM_DATA, Installation
 from commands.setup.node_settings import build_admin_settings, build_registry_settings, build_server_settings, read_spec
-from commands.setup.node_setup import NodeSetup
+from commands.setup.node_setup import NodeSetup, WantedFiles
 from commands.setup.plan import Plan
 from commands.setup.unit_file import edit_unit, parse_unit
 from common.version import __version__
@@ -107,8 +107,7 @@ def assert_up_to_date(file, expected):
 
 def upgrade_installation(installation):
     setup = NodeSetup(Plan(), installation, read_spec(installation), installation.read_key())
-    setup.upgrade_defaults()
-    setup.plan_files(setup.key)
+    setup.plan_files(setup.key, WantedFiles().with_new_defaults(installation))
     setup.plan.execute(is_dry_run=False)
     return setup
 

@@ -5,7 +5,7 @@ import pytest
 from commands.setup import units
 from commands.setup.installation import SYSTEM_DATA, Installation
 from commands.setup.node_settings import load_config, read_spec
-from commands.setup.node_setup import NodeSetup
+from commands.setup.node_setup import NodeSetup, WantedFiles
 from commands.setup.plan import Plan
 from config.gateway import service_bindings
 from tests.features.setup.nodes import FolderNode
@@ -29,8 +29,7 @@ def test_only_a_proxy_from_before_the_upgrade_keeps_http(released, capsys, had_p
     if had_proxy:
         add_settings(released, "gateway.rest.port=8082")
     setup = NodeSetup(Plan(), released, read_spec(released), released.read_key())
-    setup.upgrade_defaults()
-    setup.plan_files(setup.key)
+    setup.plan_files(setup.key, WantedFiles().with_new_defaults(released))
     setup.plan.execute(is_dry_run=False)
     assert ("plain HTTP" in capsys.readouterr().err) == had_proxy
     add_settings(released, "gateway.rest.port=8082")
