@@ -7,7 +7,7 @@ the current backup settings from the generated files.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -28,79 +28,44 @@ from config.single_node import CLUSTER_ID_KEY
 
 
 class HostKeys:
-    def __init__(self, installation: Installation, given_file: Path | None = None) -> None:
-        """Reads the host's cluster keys and `given_file`. Raises SetupError if there is none, or one is of another
-        cluster.
-        """
-        self._installation = installation
-        self._given_file = given_file
-        self._settings = read_settings(installation.server_settings) if installation.is_set_up else {}
-        self._applied = installation.read_applied_key()
-        self.stored = installation.read_key()
-        """The key in cluster.key."""
-        self.given = None if given_file is None else _read_given(installation, given_file)
-        self._check_cluster()
-        self.installed = self._read_installed()
-        """The cluster key that matches the host's generated files as they are now, or None."""
-        self.candidates = [each for each in (self.given, self.stored, self.installed) if each is not None]
+    """The cluster keys that a command works with, derived from `--key`, cluster.key and the hidden .applied.key."""
 
-    def _check_cluster(self) -> None:
-        installation, key = self._installation, self.given or self.stored
+    def __init__(self, installation: Installation, given_file: Path | None = None, *, is_restore: bool = False) -> None:
+        """Raises SetupError if there is no key, or if a key belongs to another cluster.
+
+        Except in a restore, it also does so if the host has a newer CA than the key in `given_file`.
+        """
+        settings = read_settings(installation.server_settings) if installation.is_set_up else {}
+        applied, stored = installation.read_applied_key(), installation.read_key()
+        given = None if given_file is None else _read_given(installation, given_file)
+        key = given or stored
         if key is None:
             raise SetupError(f"{installation.key} does not exist: name a copy of the cluster's key with --key FILE")
-        own_id = self._settings.get(CLUSTER_ID_KEY, (self.stored or key).cluster_id)
-        if self.stored is not None and self.stored.cluster_id != own_id:
+        own_id = settings.get(CLUSTER_ID_KEY, (stored or key).cluster_id)
+        if stored is not None and stored.cluster_id != own_id:
             raise SetupError(
-                f"{installation.key} belongs to cluster {self.stored.cluster_id}, and this machine's node to cluster "
-                f"{own_id}: replace it with a copy of {installation.applied_key if self._applied else 'the right key'}"
+                f"{installation.key} belongs to cluster {stored.cluster_id}, and this machine's node to cluster "
+                f"{own_id}: replace it with a copy of {installation.applied_key if applied else 'the right key'}"
             )
         check_same_cluster(installation, key, own_id)
-
-    def _read_installed(self) -> ClusterKey | None:
-        key = self._applied or self.stored
-        if key is None or not self._settings:
-            return key
-        stored = self.stored or key
-        if self._applied is None:
-            key = _remove_later_variables(key)
-        # An interrupted command has applied a part of the stored key, and an older release may have applied it all.
-        controllers = self._settings.get("controller.quorum.bootstrap.servers")
-        if ",".join(key.controllers) != controllers == ",".join(stored.controllers):
-            key = replace(key, brokers=stored.brokers, controllers=stored.controllers)
-        url = self._settings.get(URL_KEY, "").strip() or None
-        if url == key.backup_url:
-            return key
-        if url == stored.backup_url:
-            return key.with_backup_of(stored)
-        # An edit is newer than the applied key. Without that, the stored key may as well be a newer copy.
-        revision = key.revision_of(BACKUP)
-        if self._applied is not None:
-            revision += 1
-        elif url is None:
-            revision = 0
-        key = replace(key, backup_url=url, backup_secret=self._read_secret() or key.backup_secret)
-        return key.with_revisions({BACKUP: revision})
+        self._installation = installation
+        self._is_unproven = given is None and applied is None
+        self.installed = installed = _find_installed(stored, applied, settings, self._read_secret)
+        """The cluster key that matches the host's generated files as they are now, or None."""
+        self.own = installed
+        """The `installed` key, with the CA of cluster.key unless that CA is older."""
+        if stored is not None and installed is not None and not is_replaced_by(stored, installed):
+            self.own = installed.with_ca_of(stored)
+        self.base = given or self.own or key
+        """The key whose CA the host should use."""
+        self.candidates = [each for each in (given, stored, installed) if each is not None]
+        if given_file is not None and not is_restore:
+            check_not_outdated(installation, given_file, key, self.own)
 
     def _read_secret(self) -> str | None:
         with suppress(ConfigError):
             return parse_secret(read_settings(self._installation.node_variables).get(SECRET_VARIABLE, "")).value.hex()
         return None
-
-    @property
-    def own(self) -> ClusterKey | None:
-        """The key that the host's files were generated from, with the CA of cluster.key unless that CA is older."""
-        if self.stored is None or self.installed is None or is_replaced_by(self.stored, self.installed):
-            return self.installed
-        return self.installed.with_ca_of(self.stored)
-
-    def choose_ca(self) -> ClusterKey:
-        """Returns the key whose CA the host should use. Raises SetupError if the key from `--key` is outdated."""
-        own = self.own
-        if self.given is None or self._given_file is None:
-            assert own is not None
-            return own
-        check_not_outdated(self._installation, self._given_file, self.given, own)
-        return self.given
 
     def merge(self, base: ClusterKey, backups: Sequence[ClusterKey]) -> ClusterKey:
         """Returns the key `base`, updated with the newest alert receivers and the current backup.
@@ -115,8 +80,8 @@ class HostKeys:
 
         If several backups are equally recent, the one that the node already uses is kept.
         """
-        key, installation = self.choose_ca(), self._installation
-        is_unproven = self.given is None and self._applied is None and not installation.next_key.exists()
+        key, installation = self.base, self._installation
+        is_unproven = self._is_unproven and not installation.next_key.exists()
         if is_unproven and installation.ca.exists() and not installation.trusts(key):
             raise SetupError(
                 f"{installation.key} has another CA than this node. If it is the newer key, run "
@@ -124,6 +89,38 @@ class HostKeys:
                 "it with the newest key"
             )
         return self.merge(key, self.candidates[::-1])
+
+
+def _find_installed(
+    stored: ClusterKey | None,
+    applied: ClusterKey | None,
+    settings: Mapping[str, str],
+    read_secret: Callable[[], str | None],
+) -> ClusterKey | None:
+    """Returns the key that matches server.properties (`settings`). It reads node.env only for an edited backup URL."""
+    key = applied or stored
+    if key is None or not settings:
+        return key
+    stored = stored or key
+    if applied is None:
+        key = _remove_later_variables(key)
+    # An interrupted command has applied a part of the stored key, and an older release may have applied it all.
+    controllers = settings.get("controller.quorum.bootstrap.servers")
+    if ",".join(key.controllers) != controllers == ",".join(stored.controllers):
+        key = replace(key, brokers=stored.brokers, controllers=stored.controllers)
+    url = settings.get(URL_KEY, "").strip() or None
+    if url == key.backup_url:
+        return key
+    if url == stored.backup_url:
+        return key.with_backup_of(stored)
+    # An edit is newer than the applied key. Without that, the stored key may as well be a newer copy.
+    revision = key.revision_of(BACKUP)
+    if applied is not None:
+        revision += 1
+    elif url is None:
+        revision = 0
+    key = replace(key, backup_url=url, backup_secret=read_secret() or key.backup_secret)
+    return key.with_revisions({BACKUP: revision})
 
 
 def _remove_later_variables(key: ClusterKey) -> ClusterKey:

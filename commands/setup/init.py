@@ -150,8 +150,8 @@ def _plan_existing_cluster(installation: Installation, host: Host, options: argp
 
 
 def _plan_restored_cluster(installation: Installation, host: Host, options: argparse.Namespace) -> _PlannedNode:
-    keys = HostKeys(installation, options.key)
-    saved = keys.merge(keys.given or keys.choose_ca(), keys.candidates)
+    keys = HostKeys(installation, options.key, is_restore=True)
+    saved = keys.merge(keys.base, keys.candidates)
     if host.node is not None:
         _check_no_survivor(installation, host, host.node)
     node = choose_node(installation, options, FIRST_ID, replicas=1)

@@ -49,7 +49,7 @@ from credentials.errors import HandshakeError
 def run(options: argparse.Namespace) -> None:
     installation = open_installation(options.dir)
     keys = HostKeys(installation, options.key)
-    key = keys.choose_ca()
+    key = keys.base
     node = choose_node(installation, options, options.id, REPLICAS)
     read_option_files(options)
     directories = check_directories(installation, node, key.cluster_id)
