@@ -21,8 +21,9 @@ from protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
 R = TypeVar("R", JoinGroupResponse, SyncGroupResponse, HeartbeatResponse)
 
 LOOKUPS_BEFORE_TOPIC: Final = 8
-"""After this many failed coordinator lookups, the client suspects that the cluster has too few brokers to create
-`__consumer_offsets`.
+"""How many coordinator lookups may fail before the client suspects that `__consumer_offsets` cannot be created.
+
+The cluster may have too few brokers for that topic.
 """
 
 

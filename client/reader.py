@@ -121,9 +121,7 @@ class Reader:
         """The time since which each missing topic has been unknown."""
         self._looks_next = 0.0
         self.discarded_bytes = 0
-        """The bytes of records that were discarded, because they arrived after their partition was dropped or
-        repositioned.
-        """
+        """The bytes of records that were discarded because they arrived after a seek or a drop of their partition."""
 
     def add(self, positions: Mapping[TopicPartition, int], epochs: Mapping[TopicPartition, int] | None = None) -> None:
         """Adds partitions or seeks in them: to offsets, EARLIEST or LATEST.
@@ -266,9 +264,7 @@ class Reader:
         self._client.map_by_key(resolve, places)
 
     def _validate_positions(self) -> list[Fetched]:
-        """Checks the positions with new leaders, and moves a position back if the leader's log was truncated
-        below it.
-        """
+        """Asks new leaders whether their logs were truncated below the read positions, and if so moves those back."""
         by_leader: dict[int, list[TopicPartition]] = {}
         for partition in self._positions:
             if partition in self._brokers and self._epochs.needs_validation(partition):

@@ -22,8 +22,9 @@ from protocol.messages.describe_producers import DescribeProducersRequest, Descr
 
 ONGOING: Final = "Ongoing"
 ENDED: Final = frozenset({"Empty", "CompleteCommit", "CompleteAbort", "Dead"})
-"""The states in which a transactional id has no transaction in progress, so that no partition should be waiting for its
-marker.
+"""The states in which a transactional id has no transaction in progress.
+
+No partition should then be waiting for its marker.
 """
 QUICK_ATTEMPTS: Final = 20
 QUICK_PAUSE_S: Final = 0.05

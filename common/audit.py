@@ -1,6 +1,7 @@
 """The logger and the line format of the audit log, for nodes and schema registries.
 
-A value is a JSON string unless it is a plain word, so a client cannot forge a field.
+Each value in a line is quoted as a JSON string, unless it is a plain word. So a client cannot forge a field by choosing
+a clever name.
 """
 
 from __future__ import annotations

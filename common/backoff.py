@@ -1,4 +1,4 @@
-"""Exponential backoff. The delays have the unit of the arguments."""
+"""Exponential backoff. The returned delays are in whatever time unit the arguments use."""
 
 from __future__ import annotations
 

@@ -1,8 +1,10 @@
 """The messages between a node and its child processes, and the child's end of their socket pair.
 
-A message has three parts: a header with its length and its number of file descriptors; one byte for each group of
-descriptors; and a pickle. Both ends are the same program under the same user, so they trust each other's pickles. The
-node's end is in `broker/environment/child_process.py`.
+A message has three parts. First comes a header with the message's length and its number of file descriptors. Then the
+descriptors follow in groups, each attached to one byte. The last part is a pickle.
+
+Both ends are the same program under the same user, so they trust each other's pickles. The node's end is in
+`broker/environment/child_process.py`.
 """
 
 from __future__ import annotations

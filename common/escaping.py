@@ -28,8 +28,9 @@ def escape_surrogates(text: str) -> str:
 
 
 def find_escaped(text: str, originals: Iterable[str]) -> str:
-    """Reverses `escape_surrogates`: returns the item of `originals` whose escaped form is `text`, or `text` if there is
-    none.
+    """Finds the original of a text that `escape_surrogates` has escaped.
+
+    Returns the item of `originals` whose escaped form is `text`, or `text` itself if there is none.
     """
     return next((each for each in originals if escape_surrogates(each) == text), text)
 

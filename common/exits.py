@@ -1,4 +1,4 @@
-"""The exit codes of commands, and the message for unusable input."""
+"""The exit codes of commands, and the error message for invalid input."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ SIGNALLED: Final = 128
 
 
 def unusable(what: str, why: object) -> int:
-    """Prints on standard error why some input is unusable, and returns the exit code `UNUSABLE`."""
+    """Prints on standard error why some input is invalid, and returns the exit code `UNUSABLE`."""
     from common.escaping import escape_lines
 
     sys.stderr.write("\n  ".join([f"barnabas: {what}:", *escape_lines(str(why)).split("\n")]) + "\n")

@@ -1,4 +1,7 @@
-"""Checks the Host header of a request, so that no web site reaches a local port under its own name (DNS rebinding)."""
+"""Checks the Host header of HTTP requests, to prevent DNS rebinding.
+
+In that attack, a web site points its own host name at a local address, so that its scripts can reach a local port.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +22,9 @@ def host_name(authority: str) -> str | None:
 
 
 def is_own(name: str, names: Collection[str]) -> bool:
-    """Whether a host name can only mean this server: it is in `names`, is localhost, or is an IP address, which DNS
-    rebinding cannot affect.
+    """Whether the host name from a Host header is safe to accept, because DNS rebinding cannot produce it.
+
+    That is the case for the configured `names`, for localhost, and for IP addresses.
     """
     if name in names or name == "localhost" or name.endswith(".localhost"):
         return True

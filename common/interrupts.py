@@ -1,7 +1,7 @@
 """Makes Ctrl-C end a command at once, with the shells' exit code 130.
 
-No KeyboardInterrupt is raised: it crashes an extension module that is initializing, and is printed and lost in a
-callback. A command that needs to clean up uses `cleanup_on_interrupt`.
+No KeyboardInterrupt is raised, for two reasons. It crashes an extension module that is initializing. And if it is
+raised in a callback, Python only prints it and continues. A command that needs to clean up uses `cleanup_on_interrupt`.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ def end_at_ctrl_c() -> None:
 
 @contextmanager
 def cleanup_on_interrupt(step: Callable[[], object]) -> Iterator[None]:
-    """Runs `step` if Ctrl-C ends the process inside the block."""
+    """Runs `step` before the process exits, if Ctrl-C is pressed during the `with` block."""
     _steps.append(step)
     try:
         yield

@@ -1,7 +1,8 @@
-"""Rate limiting for log messages. An operation that is retried every few milliseconds fails for the same reason each
-time, so its message is logged once immediately, and then once per period.
+"""Rate limiting for log messages.
 
-The caller passes the time, in the same unit as the period.
+An operation that is retried every few milliseconds fails for the same reason each time. Its message is logged
+immediately the first time, and then once per period. The caller passes the current time, in the same unit as the
+period.
 """
 
 from __future__ import annotations
@@ -18,7 +19,10 @@ class LogThrottle:
         self._logged_at: dict[Hashable, float] = {}
 
     def is_due(self, key: Hashable, now: float) -> bool:
-        """Whether to log this message now. If so, it is not due again until the period is over."""
+        """Whether the message identified by `key` should be logged now.
+
+        After a True result, the same key gives False until the period is over.
+        """
         self._logged_at = {each: at for each, at in self._logged_at.items() if now - at < self._period}
         if key in self._logged_at or len(self._logged_at) >= KEYS_MAX:
             return False

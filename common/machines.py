@@ -17,8 +17,8 @@ Machine: TypeAlias = str | int
 def find_machines(hosts: Mapping[int, str | None]) -> dict[int, Machine]:
     """Returns the machine of each node, given its host on the inter-broker listener (None if unknown).
 
-    If all hosts are equal, as in a test or behind one proxy, they carry no information, and each node counts as its own
-    machine.
+    If all nodes have the same host, as in a test or behind one proxy, the host says nothing about machines. Each node
+    then counts as its own machine.
     """
     names = {node: host.lower().removesuffix(".") for node, host in hosts.items() if host}
     are_all_equal = len(set(names.values())) < 2
@@ -44,7 +44,10 @@ class Overlap(NamedTuple):
 
 
 class Topology:
-    """The machine and the rack of each broker. An unknown broker has a machine to itself, and no rack."""
+    """The machine and the rack of each broker.
+
+    A broker that is not listed counts as its own machine, without a rack.
+    """
 
     def __init__(self, racks: Mapping[int, str | None], hosts: Mapping[int, str | None]) -> None:
         self._machines = find_machines(hosts)

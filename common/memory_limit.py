@@ -12,17 +12,17 @@ from pathlib import Path
 from typing import Final
 
 REFRESH_S: Final = 5
-"""How long the memory limit is cached.
+"""How long the memory limit is cached, in real time.
 
-This uses real time, because a simulated node asks thousands of times a second.
+Simulated time would not help, because a simulated node asks thousands of times per real second.
 """
 
 
 def find_memory_limit(root: Path = Path("/")) -> int:
-    """Returns the memory that this process may use, in bytes: the machine's memory, or a container's or service's limit
-    if that is lower.
+    """Returns the memory that this process may use, in bytes.
 
-    A limit can change while the process runs. The files are in memory, so reading them never waits for a disk.
+    This is the machine's memory, or the cgroup limit of a container or service if that is lower. The limit can change
+    while the process runs. It is read from in-memory files of the kernel, so this never waits for a disk.
     """
     return _read_limit(root, int(time.monotonic() // REFRESH_S))
 
@@ -40,9 +40,9 @@ def _read_limit(root: Path, _period: int) -> int:
 
 
 def _list_limit_files(root: Path) -> Iterator[Path]:
-    """Yields the paths of the memory limit files of this process's cgroup and of its parents, whose limits apply too.
+    """Yields the paths of the files that hold the memory limits of this process's cgroup and its parent cgroups.
 
-    In a container, only the topmost folder may exist.
+    The parents' limits apply to the process too. In a container, only the topmost cgroup folder may exist.
     """
     try:
         lines = os.fsdecode((root / "proc/self/cgroup").read_bytes()).splitlines()

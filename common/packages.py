@@ -22,7 +22,10 @@ def find_package_prefix() -> Path | None:
 
 
 def install_command(package: str) -> str:
-    """Returns the command that installs a package into this process's environment. uv's environments have no pip."""
+    """Returns the command that installs a package into this process's Python environment.
+
+    In an environment that uv has created, the command uses uv, because there is no pip.
+    """
     python = shlex.quote(sys.executable)
     if find_spec("pip") is None:
         return f"uv pip install --python {python} {package}"

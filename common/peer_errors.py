@@ -1,8 +1,8 @@
 """Tracks errors between this node and its peers, and logs them at a limited rate.
 
-Callers report an error on every failed attempt, and resolve it on success. It is logged once it has lasted for some
-seconds (a restarting node is back sooner), then once a minute, and once more when it is resolved. An error that is no
-longer reported expires.
+Callers report an error on every failed attempt, and resolve it on success. An error is first logged after it has lasted
+for some seconds, so a quick restart of a peer logs nothing. It is then logged once a minute, and once more when it is
+resolved. An error that is no longer reported expires.
 """
 
 from __future__ import annotations
@@ -17,7 +17,10 @@ LOG_AFTER_S: Final = 10.0
 LOG_INTERVAL_S: Final = 60.0
 EXPIRE_AFTER_S: Final = 15.0
 ERRORS_MAX: Final = 100
-"""The maximum number of errors tracked at once. Other nodes can cause errors, so there must be a limit."""
+"""The maximum number of errors tracked at once.
+
+Without a limit, other nodes could cause errors until memory runs out.
+"""
 
 
 class _PeerError:
@@ -55,10 +58,11 @@ class PeerErrorLog:
     ) -> None:
         """Records an ongoing error with a peer, and logs it if a log message is due.
 
-        `subject` and `cause` form a sentence: "controller 2 at host:9093" "cannot be reached". A new cause is logged
-        without waiting for the one-minute interval; a new `detail` is not. `lasted_s` says how long the current error
-        has lasted. Pass it if unrelated errors share a key, so that several brief errors are not taken for one long
-        error.
+        `subject` and `cause` together form a sentence, such as "controller 2 at host:9093" and "cannot be reached". A
+        changed `cause` is logged without waiting for the one-minute interval, but a changed `detail` is not.
+
+        `lasted_s` says how long the current error has lasted. Pass it if unrelated errors share a key, so that several
+        brief errors are not mistaken for one long error.
         """
         now_s = self._now_s()
         self._forget(now_s)
@@ -75,16 +79,19 @@ class PeerErrorLog:
             self._logger.log(level, "%s%s", error.describe(now_s), detail)
 
     def resolve(self, key: Hashable, outcome: str) -> None:
-        """Records that an error is over, and logs that if the error was logged.
+        """Records that an error is over. If the error was logged, its end is logged too.
 
-        `outcome` continues the error's subject, as in "is reached again".
+        `outcome` completes a sentence that begins with the error's subject, such as "is reached again".
         """
         error = self._errors.pop(key, None)
         if error is not None and error.is_logged:
             self._logger.info("%s %s, after %.0f s", error.subject, outcome, self._now_s() - error.since_s)
 
     def active_errors(self, without: Hashable = None) -> list[str]:
-        """Returns a sentence for each current error of level WARNING or above, oldest first."""
+        """Returns a sentence for each current error of level WARNING or above, oldest first.
+
+        The error with the key `without` is left out.
+        """
         now_s = self._now_s()
         self._forget(now_s)
         errors = [each for key, each in self._errors.items() if key != without]

@@ -13,14 +13,18 @@ def folder_of(directory: str, node_id: int) -> str:
 
 
 def find_own_folder(directory: str, node_id: int) -> str:
-    """Returns the folder on this host that has the node's files, whether or not it runs with `--processes`."""
+    """Returns the folder that has a node's files: either `directory` itself, or its subfolder for that node.
+
+    The subfolder is used if the node runs with `serve --processes`.
+    """
     folders = directory, folder_of(directory, node_id)
     return next((each for each in folders if os.path.exists(f"{each}/meta.properties")), directory)
 
 
 def is_in_same_service(node_id: int, other_id: int, log_dirs: Collection[str]) -> bool:
-    """Whether two nodes on one host belong to the same `serve --processes`, judging by their ids and the other node's
-    `log_dirs`.
+    """Whether two nodes on one host were started by the same `serve --processes` command.
+
+    This is inferred from their ids, and from `log_dirs`, which are the log directories of the node `other_id`.
     """
     has_own_folders = all(each == folder_of(posixpath.dirname(each), other_id) for each in log_dirs)
     return (node_id - other_id) % NODE_IDS_APART == 0 and bool(log_dirs) and has_own_folders

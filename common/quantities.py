@@ -27,7 +27,10 @@ def size_text(size: object) -> str:
 
 
 def _three_digits(number: float) -> str:
-    """Formats a number with three significant digits and no exponent, because this module's parsers accept none."""
+    """Formats a number with three significant digits.
+
+    It uses no exponent, because this module's parsers do not accept one.
+    """
     text = f"{number:.3g}"
     return f"{float(text):.9f}".rstrip("0").rstrip(".") if "e" in text else text
 

@@ -16,7 +16,8 @@ READS_AT_ONCE: Final = 16
 def read_ahead(read: Callable[[K], T], keys: Iterable[K], at_once: int = READS_AT_ONCE) -> Iterator[T]:
     """Yields `read(key)` for each key in order, while up to `at_once` reads run on threads.
 
-    Unlike `Executor.map`, it holds at most `at_once` results, and begins no read after it has raised an error.
+    Unlike `Executor.map`, it keeps at most `at_once` results in memory. It also starts no further read once it has
+    raised an error.
     """
     if at_once == 1:
         yield from map(read, keys)

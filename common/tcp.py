@@ -1,8 +1,10 @@
 """Connects to a host that has several addresses, and reports the most informative failure.
 
-`socket.create_connection` raises the error of the last address. For localhost in a container without IPv6, that is
-"cannot assign requested address", although the cause is that nothing listens on 127.0.0.1. It also waits a whole
-timeout for an address that drops packets. Here the attempts overlap (Happy Eyeballs, RFC 8305).
+`socket.create_connection` has two problems. It raises the error of the last address that it tried. For localhost in a
+container without IPv6, that is "cannot assign requested address", although the real cause is that nothing listens on
+127.0.0.1. It also waits a whole timeout for an address that drops packets.
+
+This module chooses the best error, and lets the attempts overlap (Happy Eyeballs, RFC 8305).
 """
 
 from __future__ import annotations
@@ -20,9 +22,9 @@ if TYPE_CHECKING:
 NEXT_ADDRESS_S: Final = 0.25
 """How long an attempt runs alone, before the host's next address is tried too."""
 _WAIT_S_MAX: Final = 86_400
-"""The longest timeout passed to a selector, which rejects very long ones.
+"""The longest timeout that is passed to a selector, because selectors reject very long ones.
 
-The kernel abandons a connection attempt much earlier.
+The limit has no other effect, since the kernel gives up on a connection attempt much earlier.
 """
 
 
@@ -103,8 +105,8 @@ def prepare_http(connection: HTTPConnection) -> HTTPConnection:
 def choose_failure(failures: Sequence[OSError]) -> OSError:
     """Returns the most informative error among the failed connection attempts to one host.
 
-    A refusal comes first, because it proves that the host was reached, and then a timeout, which shows that there is a
-    route.
+    It prefers "connection refused", which proves that the host was reached. The next choice is a timeout, which shows
+    that there is a route.
     """
     return next(
         each for kind in (ConnectionRefusedError, TimeoutError, OSError) for each in failures if isinstance(each, kind)

@@ -1,4 +1,4 @@
-"""Checks for a temporary folder, which a container with a read-only root may lack."""
+"""Checks that there is a usable temporary folder. A container with a read-only root file system may have none."""
 
 import tempfile
 

@@ -4,8 +4,8 @@
                                            file:///...: read it from the file
     without it                             build it from the login module's unsecuredLogin... options
 
-A token is refreshed after a fraction of its lifetime (`sasl.login.refresh.window.factor`), and used until it expires if
-the refresh fails. A refresh may block, so a node runs it off the event loop.
+A token is refreshed after a fraction of its lifetime (`sasl.login.refresh.window.factor`), and if the refresh fails,
+the old token is used until it expires. A refresh may block, so a node runs it off the event loop.
 
 Counterpart: DefaultJwtRetriever, ClientCredentialsJwtRetriever, FileJwtRetriever,
 OAuthBearerUnsecuredLoginCallbackHandler (KIP-255, KIP-768).
@@ -111,7 +111,7 @@ class BearerSource:
     def token(self) -> str:
         """Returns a valid bearer token, refreshing it if that is due, which may block.
 
-        Raises AuthenticationError if there is none.
+        Raises AuthenticationError if no valid token can be obtained.
         """
         if self._token is None or not self.is_fresh:
             try:

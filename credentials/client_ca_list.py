@@ -1,8 +1,8 @@
-"""The list of CAs that a listener sends to clients, which use it to choose their certificate.
+"""Sets the list of accepted CAs that a TLS listener sends to clients. Clients use it to choose their certificate.
 
-Python does not expose OpenSSL's call for this, so it is made directly on the library that `ssl` is linked with. In a
-Python with a statically linked OpenSSL, such as uv's, the function cannot be found. Then no list is sent, and clients
-present their first certificate. Counterpart: X509TrustManager.getAcceptedIssuers.
+Python does not expose the OpenSSL function for this, so it is called directly in the library that `ssl` is linked with.
+If Python has a statically linked OpenSSL, as uv's builds do, the function cannot be found. No list is sent then, and
+clients present their first certificate. Counterpart: X509TrustManager.getAcceptedIssuers.
 """
 
 from __future__ import annotations
@@ -16,14 +16,17 @@ from credentials.certificates import read_pem
 from credentials.der import element
 
 _NEWEST: Final = (3, 15)
-"""The last Python release whose SSLContext is known to begin with the pointer to OpenSSL's context."""
+"""The newest Python release whose SSLContext layout is known.
+
+This module relies on that C struct beginning with the pointer to OpenSSL's context.
+"""
 NAMES_BYTES_MAX: Final = 30_000
 """The largest total size of CA names that a listener sends. Java clients reject handshake messages above 32 KB."""
 _SEQUENCE: Final = 0x30
 
 
 def set_client_ca_list(context: ssl.SSLContext, trusted: Iterable[str]) -> None:
-    """Sets the CA list from the trusted certificates, if this Python allows it."""
+    """Makes a listener's TLS context send the names of the `trusted` CAs to clients, if this Python build allows it."""
     names = dict.fromkeys(
         element(_SEQUENCE, name)
         for certificate in map(read_pem, trusted)

@@ -1,7 +1,7 @@
 """Builds TLS contexts from the `ssl.*` properties.
 
-OpenSSL reads keys only from files, so keys from other sources are passed in an anonymous in-memory file where the
-system has those. Counterpart: DefaultSslEngineFactory.
+OpenSSL reads keys only from files. So a key from any other source is written to an anonymous file first, which is in
+memory if the system supports that. Counterpart: DefaultSslEngineFactory.
 """
 
 from __future__ import annotations
@@ -86,8 +86,9 @@ def https_context(
 ) -> ssl.SSLContext:
     """Returns a TLS context for HTTPS requests, from the `ssl.*` properties in `own`.
 
-    For a store that `own` does not set, the `javax.net.ssl.*` properties in `system` apply. Without a trust store, the
-    system's CAs are trusted. The certificates in `more_trusted` are always trusted too. Raises CredentialsError.
+    If `own` sets no key store or no trust store, the `javax.net.ssl.*` properties in `system` supply it. Without any
+    trust store, the system's CAs are trusted. The certificates in `more_trusted` are always trusted too. Raises
+    CredentialsError.
     """
     properties = dict(own)
     for store in (KEYSTORE, TRUSTSTORE):
@@ -116,8 +117,9 @@ def _select_key_in_handshake(
 ) -> None:
     """Makes a client context choose among several keys when the server requests a certificate.
 
-    Python has no callback for client certificates, but it shows each handshake message before OpenSSL acts on it. At
-    the server's CertificateRequest, the connection switches to the context that has the matching key.
+    Python has no callback for choosing a client certificate. But it has one that sees each handshake message before
+    OpenSSL acts on it. When that callback sees the server's CertificateRequest, it switches the connection to the
+    context that has the matching key.
     """
     chains, others = [[read_pem(each) for each in keys[0].certificates]], []
     for key in keys[1:]:
@@ -185,7 +187,7 @@ def _load(context: ssl.SSLContext, entry: KeyEntry) -> None:
 def _in_file(text: str) -> Iterator[str]:
     """Yields the path of an anonymous temporary file that contains the text.
 
-    The file can be read only once, because on macOS all readers share one position.
+    The file can be read only once, because on macOS everyone who opens the path shares one file position.
     """
     with _nameless_file() as file:
         file.write(text.encode())
@@ -223,10 +225,10 @@ def _trust(context: ssl.SSLContext, certificates: list[str] | None) -> None:
 
 
 def ciphers_of(suites: Sequence[str]) -> tuple[list[str], bool]:
-    """Translates Java's (IANA's) cipher suite names. Returns OpenSSL's names of the suites for TLS up to 1.2, and
-    whether any suite is for TLS 1.3.
+    """Translates Java's (IANA's) cipher suite names to OpenSSL's.
 
-    Suites that OpenSSL lacks or this system forbids are omitted.
+    Returns OpenSSL's names of the suites for TLS 1.2 and earlier, and whether any of the suites is for TLS 1.3. Suites
+    that OpenSSL lacks or this system forbids are omitted.
     """
     known = _available_ciphers()
     older = [_openssl_name(suite) for suite in suites if suite not in _OF_TLS_1_3]

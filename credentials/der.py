@@ -31,7 +31,7 @@ def element(tag: int, content: bytes) -> bytes:
 
 
 def _head(encoded: bytes, position: int) -> tuple[int, int, int]:
-    """Returns the tag of the element at a position, and where its content begins and ends."""
+    """Parses the header of the DER element at `position`. Returns (tag, start of the content, end of the content)."""
     try:
         tag, size, start = encoded[position], encoded[position + 1], position + 2
     except IndexError:

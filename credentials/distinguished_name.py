@@ -1,8 +1,8 @@
 """Formats a distinguished name as Java does: `CN=client,OU=Billing,O=Example,C=DE`.
 
-It is the principal's name in ACLs and `super.users`, so every character matters. OpenSSL's formats differ in order,
-attribute names and escapes, so the fields are parsed from the certificate here. Counterpart: X500Principal.getName (RFC
-2253 with Java's attribute names).
+This text is the principal's name in ACLs and `super.users`, so every character matters. OpenSSL's formats differ from
+Java's in order, attribute names and escapes, so this module parses the certificate's fields itself. Counterpart:
+X500Principal.getName (RFC 2253 with Java's attribute names).
 """
 
 from __future__ import annotations

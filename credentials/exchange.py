@@ -1,7 +1,7 @@
 """The client side of the SASL mechanisms: pure state machines, one per connection.
 
-`respond` takes the server's message (b"" at first) and returns the next one to send. None means that the exchange is
-complete, and that the server has authenticated itself if the mechanism provides for it. Counterparts:
+`respond` takes the server's message (b"" at first) and returns the next one to send. A result of None means that the
+exchange is complete. If the mechanism also authenticates the server, that has then succeeded too. Counterparts:
 SaslClientAuthenticator, ScramSaslClient, OAuthBearerSaslClient, com.sun.security.sasl.PlainClient.
 """
 
@@ -30,7 +30,7 @@ class PlainClient:
 
 
 class ScramLogin:
-    """A user's password, with the last salted password cached, since deriving it takes milliseconds."""
+    """A SCRAM user's name and password. It caches the last salted password, because deriving one takes milliseconds."""
 
     def __init__(self, mechanism: ScramMechanism, name: str, password: str, *, is_token: bool = False) -> None:
         """Stores a SCRAM user's credentials.

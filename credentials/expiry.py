@@ -1,4 +1,4 @@
-"""When the certificates of a key store and a trust store expire, and on which CAs a key depends."""
+"""Finds out when the certificates in a key store and a trust store expire, and which CAs a key depends on."""
 
 from __future__ import annotations
 
@@ -17,16 +17,17 @@ class Expiry(NamedTuple):
     lifetime_ms: int | None = None
     """The certificate's total validity period.
 
-    It is set only for the key's own certificate, which a program may renew automatically.
+    It is set only for the key store's own certificate, and not for CAs, because only that one may be renewed
+    automatically.
     """
 
 
 def find_expiries(stores: Stores) -> tuple[Expiry, ...]:
     """Returns when the key's certificate expires, and the earliest expiry among the CAs that it depends on.
 
-    A trust store often holds expired CAs that nobody uses, or both the old and the renewed certificate of a CA. So only
-    two kinds of CA certificate are considered: the newest certificate of each issuer in the key's chain, and the
-    trusted certificate that expires last.
+    A trust store often holds expired CAs that nobody uses, or both the old and the renewed certificate of a CA. These
+    must not cause a warning. So only two kinds of CA certificate are considered: the newest certificate of each issuer
+    in the key's chain, and the trusted certificate that expires last.
     """
     return _find_expiries(tuple(stores.key.certificates if stores.key else ()), tuple(stores.trusted or ()))
 

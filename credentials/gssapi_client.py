@@ -20,7 +20,7 @@ SERVICE: Final = "sasl.kerberos.service.name"
 
 
 def gssapi_clients(sasl: SaslProperties) -> Callable[[str], GssapiClient]:
-    """Returns a function that creates an exchange for a host name. Raises CredentialsError."""
+    """Returns a function that creates the client side of a GSSAPI login for a host name. Raises CredentialsError."""
     gssapi = library()
     module = sasl.find_module(GSSAPI)
     options = {} if module is None else module.options

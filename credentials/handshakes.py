@@ -26,7 +26,10 @@ _UNKNOWN_SIGNER: Final = frozenset({18, 19, 20, 21})
 
 
 def describe_handshake_error(error: ssl.SSLError, *, is_server: bool) -> str:
-    """Describes why a TLS handshake failed, as a clause in which "it" is the peer: "it does not speak TLS"."""
+    """Describes why a TLS handshake failed.
+
+    In the returned text, "it" means the peer, as in "it does not speak TLS".
+    """
     if isinstance(error, ssl.SSLCertVerificationError):
         whose = "the client's certificate" if is_server else "its certificate"
         if error.verify_code in _UNKNOWN_SIGNER:

@@ -30,9 +30,9 @@ class ClientContext(ssl.SSLContext):
     checks_hosts = True
     key: KeyEntry | None = None
     alternatives: Sequence[ClientContext] = ()
-    """One more context for each further key in the key store.
+    """If the key store has several keys, a TLS context for each of the other keys.
 
-    A connection switches to an alternative if the server asks for a certificate from that key's CA.
+    A connection switches to one of them if the server asks for a certificate from that key's CA.
     """
 
     def wrap_bio(self, incoming: ssl.MemoryBIO, outgoing: ssl.MemoryBIO, *more: Any, **options: Any) -> ssl.SSLObject:
@@ -63,7 +63,7 @@ def _with_bare_host(options: dict[str, Any]) -> dict[str, Any]:
 
 
 def bare_host(host: str) -> str:
-    """Returns the name as certificates spell it: without a trailing dot or the brackets of an IPv6 address."""
+    """Returns a host name as certificates spell it: without a trailing dot or the brackets of an IPv6 address."""
     return host.removesuffix(".").removeprefix("[").removesuffix("]")
 
 

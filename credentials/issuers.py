@@ -1,7 +1,8 @@
-"""The TLS trust for HTTPS requests to a token issuer.
+"""Decides which certificates to trust in HTTPS requests to an OAuth token issuer.
 
-As in Apache Kafka, the login module's `ssl.*` options define it. Without them, the system's CAs are trusted, plus those
-of `ssl.truststore.*`, which often sign a company's own issuer. Counterpart: JaasOptionsUtils.createSSLSocketFactory.
+As in Apache Kafka, the login module's `ssl.*` options decide. If there are none, the system's CAs are trusted, and so
+are the CAs in `ssl.truststore.*`, which often sign a company's own issuer. Counterpart:
+JaasOptionsUtils.createSSLSocketFactory.
 """
 
 from __future__ import annotations

@@ -4,8 +4,8 @@ forms that Kafka documents are accepted. Error messages never contain an option'
     MODULE FLAG OPTION="VALUE" ...;                      a property: one module
     CONTEXT { MODULE FLAG OPTION="VALUE" ...; ... };     a file: modules by context (KafkaServer, KafkaClient, ...)
 
-Module names are looked up in a table and never loaded. Modules other than Kafka's are rejected, since such names have
-been used to run foreign code. Counterparts: JaasConfig, JaasContext, com.sun.security.auth.login.ConfigFile.
+Module names are looked up in a table and never loaded. Modules other than Kafka's are rejected, because attackers have
+used module names to run their own code. Counterparts: JaasConfig, JaasContext, com.sun.security.auth.login.ConfigFile.
 """
 
 from __future__ import annotations
@@ -70,7 +70,10 @@ def parse_property(text: str) -> LoginModule:
 
 
 def text_of_file(data: bytes) -> str:
-    """Decodes a JAAS file. Java reads only UTF-8, but people save other encodings."""
+    """Decodes the bytes of a JAAS file.
+
+    Java reads only UTF-8, but this also accepts other encodings in which people save such files.
+    """
     if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         return data.decode("utf-16", "replace")
     try:

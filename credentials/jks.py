@@ -101,7 +101,9 @@ class _Reader:
 
 
 def decrypt_key(hidden: bytes, password: str) -> bytes:
-    """Returns the private key as PKCS 8. The input is the salt, the encrypted key and a digest.
+    """Decrypts a private key from a JKS store, and returns it as PKCS 8.
+
+    `hidden` consists of the salt, the encrypted key and a digest.
 
     Raises JksError.
     """

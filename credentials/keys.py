@@ -14,7 +14,7 @@ SYSTEM_STORE_KEYS: Final = tuple(
 )
 """The names of Java's system properties for key and trust stores.
 
-They apply to a store that the `ssl.*` properties do not set.
+They apply only if the `ssl.*` properties do not set that store.
 """
 _OF_ASSERTIONS: Final = (
     *("algorithm", "file", "template.file", "private.key.file", "private.key.passphrase"),

@@ -1,7 +1,7 @@
 """The TLS and SASL credentials for outgoing connections.
 
-A node has one `Outgoing` for each kind of listener that it connects to, and a command has a single one. A node updates
-them when keys or certificates change; open connections are not affected.
+A node has one `Outgoing` for each kind of listener that it connects to, and a command has just one. A node updates
+these objects when keys or certificates change; open connections are not affected.
 """
 
 from __future__ import annotations
@@ -36,7 +36,10 @@ class SaslClient(Protocol):
 
 
 Run = Callable[[Callable[[str], SaslClient], str], Awaitable[SaslClient]]
-"""A function that runs a blocking SASL client factory on a thread, given the factory and the host name."""
+"""A function that creates a SASL client on a worker thread.
+
+Its arguments are the blocking function that creates the client, and the host name to pass to it.
+"""
 
 
 def read_file(path: str) -> bytes:
@@ -56,9 +59,9 @@ class Outgoing:
     ) -> None:
         """Prepares the credentials for a security protocol. Raises CredentialsError if the properties are unusable.
 
-        `login` replaces the client login that the properties describe. `run` moves blocking work off an event loop.
-        `stores` passes the key and trust stores if they have already been read. `now_ms` is the clock used to prefer a
-        currently valid key.
+        `login`, if given, replaces the SASL login that the properties describe. `run` moves blocking work off an event
+        loop. Pass `stores` if the key and trust stores have already been read. `now_ms` is the clock by which a
+        currently valid key is preferred over an expired one.
         """
         self.protocol = protocol
         self._read = read
@@ -85,7 +88,9 @@ class Outgoing:
         return find_expiries(self._initial_stores)
 
     def prepared(self, properties: Properties, stores: Stores | None = None) -> ssl.SSLContext | None:
-        """Builds a TLS context from new properties, to be passed to `adopt`; None without TLS.
+        """Builds a TLS context from new properties, which `adopt` can then put into use.
+
+        Returns None if the protocol has no TLS.
 
         This may read files and may run on any thread. Raises CredentialsError.
         """

@@ -1,7 +1,7 @@
 """Reads PKCS 12 stores, the default of `keytool` since Java 9, even for files named .jks.
 
-The library returns only one key per store. Further keys are parsed here: each is a PKCS 8 bag with an alias.
-Counterpart: sun.security.pkcs12.PKCS12KeyStore.
+The `cryptography` package returns only one key per store. Any further keys are parsed here: each is a PKCS 8 bag with
+an alias. Counterpart: sun.security.pkcs12.PKCS12KeyStore.
 """
 
 from __future__ import annotations
@@ -79,7 +79,7 @@ def read_pkcs12(content: bytes, password: str | None) -> Pkcs12Store:
 def _key_bags(content: bytes) -> list[tuple[str, bytes]]:
     """Returns the alias and the encoded key of each key bag in a PKCS 12 store.
 
-    Parts that are encrypted as a whole are skipped, because they hold certificates.
+    Sections of the store that are encrypted as a whole are skipped, because they hold certificates and not keys.
     """
     try:
         _version, (_, safe), *_ = children(content_of(content))
@@ -91,7 +91,7 @@ def _key_bags(content: bytes) -> list[tuple[str, bytes]]:
 
 
 def _sequence(part: list[tuple[int, bytes]]) -> list[tuple[int, bytes]]:
-    """Returns the elements of the sequence inside a part's octet string."""
+    """Returns the DER elements inside one section (a ContentInfo) of a PKCS 12 store, as (tag, content) pairs."""
     _kind, (_, octets) = part
     return children(content_of(content_of(octets)))
 

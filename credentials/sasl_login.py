@@ -1,4 +1,4 @@
-"""A SASL login: a mechanism and its credentials, from which each connection gets its own exchange.
+"""A SASL login: a mechanism and its credentials. It creates a separate SASL exchange for each connection.
 
 Counterparts: LoginManager, SaslClientAuthenticator.createSaslClient, SaslClientCallbackHandler.
 """
@@ -38,7 +38,7 @@ def login_of_client(properties: Mapping[str, str], read: ReadFile) -> SaslLogin:
 class Login(Protocol):
     @property
     def is_ready(self) -> bool:
-        """Whether `client` returns without blocking on a token issuer or a KDC."""
+        """Whether `client` can create a SASL exchange without blocking on a token issuer or a Kerberos KDC."""
         ...
 
     @property
@@ -48,7 +48,10 @@ class Login(Protocol):
 
 
 class NoLogin:
-    """A placeholder for a login that is not configured, and probably not needed."""
+    """A placeholder for a SASL login that is not configured.
+
+    Any attempt to log in with it raises AuthenticationError.
+    """
 
     is_ready = True
 

@@ -53,7 +53,10 @@ class Stores(NamedTuple):
     trusted: list[str] | None
     """The trusted certificates in PEM, or None to trust the system's CAs."""
     other_keys: Sequence[KeyEntry] = ()
-    """The key store's other keys. A client presents one of them instead of `key` if the server asks for its CA."""
+    """The key store's other keys.
+
+    A client presents one of them instead of `key` if the server asks for a certificate from that key's CA.
+    """
 
 
 def read_stores(properties: Properties, read: ReadFile, now_ms: Now | None = None) -> Stores:
@@ -66,7 +69,9 @@ def read_stores(properties: Properties, read: ReadFile, now_ms: Now | None = Non
 
 
 def system_store(store: str, properties: Properties, read: ReadFile) -> dict[str, str]:
-    """Translates Java's `javax.net.ssl.*` properties into `ssl.keystore.*` or `ssl.truststore.*`, according to `store`.
+    """Translates Java's `javax.net.ssl.*` properties for one store into Kafka's `ssl.*` properties.
+
+    `store` selects the key store or the trust store.
 
     As in Java, a file that cannot be read counts as not set.
     """
@@ -119,8 +124,10 @@ def _key_entries(properties: Properties, read: ReadFile, now_ms: Now | None) -> 
 
 
 def trusted_certificates(properties: Properties, read: ReadFile) -> list[str] | None:
-    """Returns the certificates that `ssl.truststore.*` describes, or else `javax.net.ssl.trustStore`; None where there
-    are none. Raises CredentialsError."""
+    """Returns the certificates of the trust store, or None if no trust store is configured. Raises CredentialsError.
+
+    The store is that of `ssl.truststore.*`, or else that of `javax.net.ssl.trustStore`.
+    """
     inline = properties.get(f"{TRUSTSTORE}.certificates")
     if inline is not None:
         _check_inline(properties, TRUSTSTORE, f"{TRUSTSTORE}.certificates")
@@ -188,7 +195,10 @@ def _about(place: str) -> Iterator[None]:
 
 
 def _binary_entries(content: bytes, password: str, key_password: str | None, now_ms: int) -> list[KeyEntry]:
-    """Returns the keys of a JKS or PKCS 12 store. Java accepts either format under either type."""
+    """Returns the keys of a JKS or PKCS 12 store.
+
+    As in Java, both formats are accepted whichever of the two types is configured.
+    """
     is_jks = content.startswith(jks.MAGIC)
     stored = jks.read_jks(content, password).keys if is_jks else _read_pkcs12(content, password).keys
     entries: list[KeyEntry] = []
@@ -204,9 +214,9 @@ def _binary_entries(content: bytes, password: str, key_password: str | None, now
 
 
 def _by_preference(keys: Sequence[JksKey | Pkcs12Key], now_ms: int) -> Sequence[JksKey | Pkcs12Key]:
-    """Returns the keys in Java's order of aliases, but the currently valid ones first.
+    """Sorts a store's keys by preference: the currently valid ones first, and then in Java's order of aliases.
 
-    Java ignores the validity. Counterpart: SunX509KeyManagerImpl.
+    Java itself ignores the validity. Counterpart: SunX509KeyManagerImpl.
     """
     in_order, now = hash_order(keys, lambda key: key.name.lower()), datetime.fromtimestamp(now_ms / 1000, UTC)
     if len(in_order) <= 1:
@@ -217,7 +227,7 @@ def _by_preference(keys: Sequence[JksKey | Pkcs12Key], now_ms: int) -> Sequence[
 
 
 def _binary_trusted(content: bytes, password: str | None) -> list[str]:
-    """Returns a store's trusted certificates: the imported ones, and those of its own keys."""
+    """Returns the certificates that a JKS or PKCS 12 store trusts: the imported ones, and those of its own keys."""
     if content.startswith(jks.MAGIC):
         store = jks.read_jks(content, password)
         return _as_pem([*store.trusted, *(key.certificates[0] for key in store.keys)])

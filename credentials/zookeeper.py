@@ -1,5 +1,7 @@
-"""TLS for ZooKeeper connections, configured by Kafka's `zookeeper.ssl.*`. kazoo cannot read key stores, so its sockets
-are wrapped here."""
+"""TLS for ZooKeeper connections, configured by Kafka's `zookeeper.ssl.*` properties.
+
+The ZooKeeper client, kazoo, cannot read Java key stores, so this module wraps its sockets in TLS itself.
+"""
 
 from __future__ import annotations
 

@@ -386,8 +386,9 @@ Effect: TypeAlias = (
 
 
 class QuorumInvariantError(Exception):
-    """Raised when a Raft invariant is violated, for example by two leaders in one epoch or by a truncation of committed
-    records. Continuing could lose committed records, so the process stops.
+    """Raised when a Raft invariant is violated. The process then stops, because continuing could lose records.
+
+    Examples are two leaders in one epoch, and a truncation of committed records.
     """
 
 

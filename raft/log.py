@@ -300,10 +300,9 @@ class ReplicatedLog(Protocol):
     def advance_high_watermark(self, offset: int) -> None: ...
 
     def store_committed_offset(self, offset: int) -> None:
-        """Writes the committed offset to disk, so that later runs know that the records below `offset` are committed
-        and synced.
+        """Writes the committed offset to disk, without syncing it.
 
-        This write itself is not synced.
+        It tells later runs that the records below `offset` are committed and synced.
         """
         ...
 
@@ -343,8 +342,7 @@ class ReplicatedLog(Protocol):
         ...
 
     def take_deletions(self, now_ms: int) -> Callable[[], None] | None:
-        """Returns a function that deletes the files of dropped segments and snapshots, or None if there are none to
-        delete.
+        """Returns a function that deletes the files of dropped segments and snapshots, or None if none is due.
 
         It deletes only files that no read can still be using, and may run in any thread.
         """

@@ -5,14 +5,14 @@ node is partitioned from clients, requests and pending responses wait, like retr
 
 Other nodes and the test API use a separate listener without faults.
 
-Several faults for one API are used up in the order in which the test added them. After its delay, a request can still
-be hit by a fault that fails it or disconnects it. In a cluster, each node counts a fault's `times` separately.
+If a test adds several faults for one API, they are applied in that order. A request that one fault has delayed can
+still be failed or disconnected by another. In a cluster, each node counts a fault's `times` separately.
 
-Clearing the faults does not release a request that is already delayed. At the end of the test, its connection is
-closed.
+Clearing the faults does not release a request that is already delayed. The connection of such a request is closed at
+the end of the test.
 
-A node that is paused or down receives its faults before `resume` or `start` returns. It may serve a waiting client
-before the faults arrive.
+If a test adds a fault while a node is paused or down, the node receives it before `resume` or `start` returns. But the
+node may serve a waiting client before the fault arrives.
 """
 
 from __future__ import annotations
@@ -56,7 +56,10 @@ class Faults:
         self._rules: list[_Rule] = []
         self._refusing: dict[tuple[int, ErrorCode], Dispatcher] = {}
         self._reconnected: asyncio.Future[None] | None = None
-        """A future that completes when the node is no longer cut off from clients. None while it is not cut off."""
+        """A future that completes when the simulated network partition between this node and its clients ends.
+
+        None if there is no such partition.
+        """
         self._test_ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     def add(self, fault: Fault) -> None:
@@ -67,7 +70,10 @@ class Faults:
         self._rules.clear()
 
     def end_test(self) -> None:
-        """Removes the faults, and closes the connections of delayed requests, which would affect the next test."""
+        """Removes the faults, and closes the connections of delayed requests.
+
+        Those requests could otherwise affect the next test.
+        """
         self.clear()
         self._test_ended.set_result(None)
         self._test_ended = asyncio.get_running_loop().create_future()
@@ -121,7 +127,7 @@ class Faults:
         return await _result(self._start(frame, connection, was_delayed=True))
 
     def _refusing_dispatcher(self, api_key: int, code: ErrorCode) -> Dispatcher:
-        """Returns a dispatcher that fails every request of the API with the code."""
+        """Returns a dispatcher that answers every request of one API with the error `code`."""
         dispatcher = self._refusing.get((api_key, code))
         if dispatcher is None:
             dispatcher = self._refusing[api_key, code] = Dispatcher(self._services)
@@ -135,7 +141,7 @@ class Faults:
         return dispatcher
 
     def _hold_back(self, outcome: Outcome) -> Outcome:
-        """Holds a pending response back while clients are cut off."""
+        """Delays a pending response while a simulated network partition separates the node from its clients."""
         if outcome is None or isinstance(outcome, list | Parked):
             return self._hold(outcome)
         return self._hold_later(outcome)

@@ -1,6 +1,7 @@
 """Reads the state of leaders and coordinators for the test API.
 
-Kafka's protocol does not show all of it, and silently omits the groups, offsets and transactions that ACLs hide.
+Kafka's protocol would not do for this. It does not show all of that state, and it silently omits the groups, offsets
+and transactions that ACLs hide.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ _DONE: Final = (2, 4)
 
 
 def is_ready(node: Node, request: LeaderRequest) -> bool:
-    """Whether this node leads the partitions, and knows everything that their earlier leaders have committed."""
+    """Whether this node leads all of the request's partitions, and knows all that earlier leaders have committed."""
     broker = node.broker
     coordinators: dict[str, Coordinator[Any]] = {
         GROUP_METADATA_TOPIC: broker.groups,

@@ -1,8 +1,8 @@
 """Simulates network partitions between nodes, without privileges on the host.
 
-The event loop implements the cut: writes are buffered, nothing is read, new connections hang, and neither side is
-notified. When the cut heals, everything resumes, as it does after TCP retransmissions. Each node blocks the connections
-that it opened.
+The event loop simulates the partition, which is called a *cut*. Writes are buffered, nothing is read, new connections
+hang, and neither side is notified. When the cut ends, everything resumes, as it does after TCP retransmissions. Each
+node blocks only the connections that it has opened itself.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ except ImportError:
 
 
 class LinkLoop(_Loop):  # type: ignore[misc]  # uvloop has no types
-    """An event loop whose outgoing connections to some ports can be cut."""
+    """An event loop that can block its outgoing connections to some ports, to simulate a network partition."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -29,7 +29,7 @@ class LinkLoop(_Loop):  # type: ignore[misc]  # uvloop has no types
         self._has_changed = asyncio.Event()
 
     def cut(self, ports: Iterable[int]) -> None:
-        """Cuts the connections to these ports, and heals all others."""
+        """Blocks the connections to these ports, and unblocks all others."""
         self._cut_ports = frozenset(ports)
         for link in tuple(self._links):
             link.set_cut(link.port in self._cut_ports)
@@ -54,8 +54,9 @@ class LinkLoop(_Loop):  # type: ignore[misc]  # uvloop has no types
 
 
 class _Link(asyncio.BufferedProtocol):
-    """A proxy between a connection and the protocol that uses it, which holds back all traffic while the link
-    is cut.
+    """A proxy between a connection and its asyncio protocol.
+
+    It holds back all traffic during a simulated network partition.
     """
 
     def __init__(self, user: asyncio.BufferedProtocol, port: int, links: set[_Link]) -> None:
@@ -65,8 +66,9 @@ class _Link(asyncio.BufferedProtocol):
         self._transport: Any = None
         self._is_cut = False
         self._is_given_up = False
-        """Whether this side closed the connection while the link was cut. The peer sees the close after the cut
-        heals.
+        """Whether this side closed the connection during a simulated network partition.
+
+        The peer sees the close only after the partition ends.
         """
         self._unsent: list[Any] = []
 

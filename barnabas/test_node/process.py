@@ -3,8 +3,8 @@
 Its standard input is one end of a socket pair. That channel carries the configuration, and then a connection for each
 request of the test API. No configuration key, variable or port enables this code.
 
-The node deletes its files and exits when the channel closes. It also does so when the test process exits, because a
-child of that process may still hold the channel open.
+The node deletes its files and exits when the channel closes. It also watches for the exit of the test process, because
+a child of that process could keep the channel open.
 """
 
 from __future__ import annotations
@@ -33,8 +33,9 @@ from protocol.errors import ApiError, StorageError
 CHANNEL: Final = 0
 PARENT_CHECK_INTERVAL_S: Final = 1.0
 REMOVALS_MAX: Final = 100
-"""The most attempts to delete the node's files. One may not suffice, since the node's threads may still be creating
-some.
+"""The most attempts to delete the node's files.
+
+One attempt may not be enough, because the node's threads may still be creating files.
 """
 _REQUESTS: Final = {request.__name__: request for request in get_args(Request)}
 _STOPPED: Final = {"result": None}
@@ -94,7 +95,7 @@ class _Process:
         await loop.create_future()
 
     def _take_connection(self) -> None:
-        """Receives a connection for one request, or notices that the channel has closed."""
+        """Receives the socket for one request from the control channel, or handles the closing of that channel."""
         try:
             data, descriptors, _, _ = socket.recv_fds(self._channel, 1, 1)
         except OSError:

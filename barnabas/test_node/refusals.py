@@ -9,6 +9,9 @@ from protocol.extensions.refusals import Refusal
 
 
 def format_refusals(rows: list[Refusal]) -> list[str]:
-    """Returns a description and a remedy for each refusal. In a test, even a single refusal is reported."""
+    """Returns a description and a remedy for each kind of request that the node has rejected.
+
+    Unlike `doctor`, this reports even a single rejection.
+    """
     found = describe_refusals(rows, command)
     return ["\n  ".join(map(escape, [each.text, *each.remedy.split("\n")])) for each in found]

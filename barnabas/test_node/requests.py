@@ -35,7 +35,11 @@ RETRY_S: Final = 0.02
 READ_BYTES: Final = 8 * 1024 * 1024
 FETCH_VERSION: Final = 12
 PRODUCE_VERSION: Final = 12
-"""The Produce version to use. Like FETCH_VERSION, it is the newest that identifies topics by name, as tests do."""
+"""The Produce version that the test API uses.
+
+It is the newest version that identifies topics by name, which is how tests refer to them. FETCH_VERSION is chosen
+likewise.
+"""
 _ELSEWHERE: Final = frozenset(
     {
         ErrorCode.NOT_LEADER_OR_FOLLOWER,
@@ -115,8 +119,10 @@ class InternalRequests:
         return records
 
     async def _read_partition(self, requested: Read, partition: int, offset: int) -> list[Record] | None:
-        """Returns a partition's records from `offset` on, or None if another node leads it. It fetches with
-        read_uncommitted and filters afterwards, because read_committed would stop at the first open transaction.
+        """Returns a partition's records from `offset` on, or None if another node leads the partition.
+
+        It fetches with read_uncommitted and filters afterwards, because read_committed would stop at the first open
+        transaction.
         """
         batches: list[RecordBatch] = []
         end_offset, progress_s = None, time.monotonic()
@@ -156,8 +162,10 @@ class InternalRequests:
                 await asyncio.sleep(RETRY_S)
 
     def _skip_deleted(self, topic: str, partition: int, offset: int) -> int:
-        """Returns the log start offset at which to continue after OFFSET_OUT_OF_RANGE, because the failed fetch does
-        not report it. Raises ApiError if the offset is past the end instead.
+        """Returns the log start offset, at which reading continues after a fetch has failed with OFFSET_OUT_OF_RANGE.
+
+        The failed fetch does not report that offset. Raises ApiError if `offset` was not before the log's start, but
+        past its end.
         """
         start_offset = self._replicas.replica(topic, partition).log.log_start_offset
         if offset >= start_offset:

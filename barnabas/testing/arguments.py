@@ -23,8 +23,10 @@ _SETTING: Final = (str, int, float, os.PathLike)
 
 
 def check_arguments(method: Callable[P, T]) -> Callable[P, T]:
-    """Makes a method raise TypeError for arguments that contradict its annotations. It does not check the contents of
-    containers: `header_pairs` and `setting_texts` do."""
+    """A decorator that makes a method raise TypeError for arguments that do not match its annotations.
+
+    It does not check the contents of containers. `header_pairs` and `setting_texts` do that.
+    """
     signature = inspect.signature(method)
 
     @functools.cache

@@ -41,8 +41,10 @@ class Broker(Helpers):
         self._cluster: Members | None = None
         self._was_ended = False
         self._keeps_address = False
-        """Whether `stop` keeps the broker's ports reserved, so that the address stays valid for session-scoped fixtures
-        that have stored it."""
+        """Whether `stop` keeps the broker's ports reserved.
+
+        The address then stays valid for session-scoped fixtures that have stored it.
+        """
 
     def start(self) -> Self:
         """Starts the broker, or restarts it after `kill`, and returns it once it is ready."""

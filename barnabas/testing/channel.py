@@ -1,7 +1,8 @@
 """The control channel to a test node: a socket pair, of which the node inherits one end.
 
-Each request uses a new socket pair, whose other end is passed over the channel. So threads and forked processes can
-send requests concurrently: none receives another's response, and one that dies mid-request does not affect the others.
+Each request gets a new socket pair, one end of which is passed to the node over the channel. So threads and forked
+processes can send requests concurrently. None of them receives another's response, and one that dies during a request
+does not affect the others.
 """
 
 from __future__ import annotations
@@ -46,7 +47,10 @@ def wait_for_end(channel: socket.socket, deadline_s: float) -> None:
 
 
 def is_open(channel: socket.socket) -> bool:
-    """Whether the node is alive. Works in any process that has a copy of the channel."""
+    """Whether the node at the other end of the control channel is alive.
+
+    This works in any process that has a copy of the channel.
+    """
     try:
         _wait_for_data(0, channel)
         return channel.recv(1, socket.MSG_PEEK) != b""

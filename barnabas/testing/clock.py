@@ -1,4 +1,7 @@
-"""The clock for timeouts. A test may freeze `time.monotonic` and asyncio's timers, but a wait must still end."""
+"""The clock for the test API's timeouts.
+
+It keeps running even if a test freezes `time.monotonic` and asyncio's timers.
+"""
 
 import asyncio
 import time

@@ -43,7 +43,7 @@ class Cluster(Helpers):
         self._config = node_settings(config, apply)
         self._nodes: Members | None = None
         self._cuts: set[frozenset[int]] = set()
-        """The pairs of nodes that do not reach each other."""
+        """The pairs of nodes that a simulated network partition separates."""
         self._without_clients: set[int] = set()
 
     @property

@@ -22,7 +22,10 @@ __tracebackhide__ = True  # pytest shows the test's line instead of these frames
 
 LENGTH_BYTES: Final = 4
 TOKEN: Final = b"\0"
-"""The byte that accompanies a socket's descriptor to the node. The node echoes it once the descriptor has arrived."""
+"""The byte that is sent with each socket descriptor that is passed to the node.
+
+The node echoes it once the descriptor has arrived.
+"""
 
 
 def frame(data: bytes) -> bytes:
@@ -45,7 +48,10 @@ def decode_response(data: bytes | bytearray, expected: Any) -> Any:
 
 @functools.cache
 def _converter(hint: Any) -> Callable[[Any], Any]:
-    """Returns a function that restores the types that JSON lacks: bytes, tuples, integer keys and dataclasses."""
+    """Returns a function that converts decoded JSON to the type `hint`.
+
+    It restores the types that JSON lacks: bytes, tuples, integer keys and dataclasses.
+    """
     origin, arguments = get_origin(hint), get_args(hint)
     if hint is bytes:
         return a2b_base64

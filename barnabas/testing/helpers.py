@@ -61,7 +61,7 @@ class Helpers(ABC):
 
     @property
     def _members(self) -> list[Member]:
-        """The nodes that clients reach."""
+        """The nodes that clients can reach."""
         return self._running
 
     @property
@@ -141,9 +141,11 @@ class Helpers(ABC):
     ) -> Record:
         """Writes a record, and returns it as stored. Creates the topic if it is missing.
 
-        Strings are encoded as UTF-8. Without a partition, equal keys go to the same partition, and records without a
-        key to the first. `partitioner` has librdkafka's names: the default hashes keys as confluent-kafka does by
-        default, and `murmur2_random` as Java and `barnabas produce` do.
+        Strings are encoded as UTF-8. If no `partition` is given, records with equal keys go to the same partition, and
+        records without a key go to partition 0.
+
+        `partitioner` takes librdkafka's names. The default hashes keys like confluent-kafka's default. `murmur2_random`
+        hashes them like the Java client and `barnabas produce`.
         """
         if partitioner not in ("consistent_random", "murmur2_random"):
             raise ValueError(f"partitioner takes 'consistent_random' or 'murmur2_random', not {partitioner!r}")
@@ -207,8 +209,11 @@ class Helpers(ABC):
 
     @check_arguments
     def committed(self, group: str) -> dict[tuple[str, int], int]:
-        """Returns a group's committed offsets, by topic and partition. Each is the offset of the next record to read;
-        for a share group, of the first that is neither accepted nor archived."""
+        """Returns a group's committed offsets, by topic and partition.
+
+        Each is the offset of the next record to read. For a share group, it is the offset of the first record that is
+        neither accepted nor archived.
+        """
         if shares := self._queries.shares(group):
             return {partition: share.start_offset for partition, share in shares.items()}
         return self._queries.committed(group)
@@ -217,8 +222,8 @@ class Helpers(ABC):
     def lag(self, group: str, topic: str | None = None) -> dict[tuple[str, int], int]:
         """Returns the number of records that a group has not committed yet, by topic and partition.
 
-        It covers `topic`, or else the topics in which the group has committed offsets. A share group is done with a
-        record once it is accepted or archived.
+        If `topic` is not given, the result covers the topics in which the group has committed offsets. For a share
+        group, a record counts as committed once it is accepted or archived.
         """
         committed = self.committed(group)
         done = {partition: share.done for partition, share in self._queries.shares(group).items()}
@@ -312,7 +317,10 @@ class Helpers(ABC):
         return self._reachable()[0]
 
     def _reachable(self) -> list[Member]:
-        """Returns the nodes that clients reach, isolated ones last. Raises BrokerError if there is none."""
+        """Returns the nodes that clients can reach, or raises BrokerError if there is none.
+
+        Nodes that are cut off from the majority come last.
+        """
         members, connected = self._members, self._connected
         if not members:
             states = ", ".join(f"node {each.id} is {_describe_unreachable(each)}" for each in self._all_members)

@@ -1,7 +1,8 @@
 """Finds the Barnabas installation that runs the test nodes.
 
-`barnabas.testing` starts the package that it is part of. `pytest_barnabas` starts a `barnabas` command that has its own
-environment. Their messages are not versioned, so both must be of one release.
+`barnabas.testing` starts nodes from the package that it is part of. `pytest_barnabas` runs a `barnabas` command that is
+installed in another environment. The messages between a test and its node are not versioned, so both sides must be of
+the same release.
 """
 
 from __future__ import annotations
@@ -29,16 +30,18 @@ VARIABLE: Final = "BARNABAS_COMMAND"
 VERSION_TIMEOUT_S: Final = 60.0
 _IS_BUNDLED: Final = __package__ == BUNDLED_NAME
 _FOREIGN: Final = ("COV_CORE_", "COVERAGE_PROCESS_", "PYTHONWARNINGS", "PYTHONASYNCIODEBUG", "PYTHONPATH")
-"""The prefixes of environment variables that a node does not inherit from the tests. They would slow it down, or break
-it through warnings or the user's modules.
+"""The prefixes of environment variables that a node does not inherit from the tests.
+
+These variables would slow the node down, turn its warnings into errors, or put the user's modules on its path.
 """
 
 
 @functools.cache
 def defers_to_bundled_copy() -> bool:
     """Whether this is the separate `pytest_barnabas` distribution, and the full `barnabas` package is installed too.
-    Both names must then give the same classes, or `except BrokerError` would depend on the plug-in that pytest happened
-    to load.
+
+    In that case, both import names must give the same classes. Otherwise, whether `except BrokerError` works would
+    depend on which plug-in pytest happened to load.
     """
     package = None if _IS_BUNDLED else _package_folder("barnabas")
     if package is None or not (package / "testing").is_dir():
@@ -60,7 +63,7 @@ def node_command() -> list[str]:
 
 
 def node_environment() -> dict[str, str]:
-    """Returns the environment of a node, whose module path has only its own installation."""
+    """Returns the environment variables for a node's process. Its Python path contains only its own installation."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith(_FOREIGN)}
     if not _IS_BUNDLED:
         environment.pop("PYTHONHOME", None)  # The command may have another Python.

@@ -1,4 +1,4 @@
-"""The requests of tests to their node, and the results. `encoding.py` has their format.
+"""The requests that the test process sends to its node, and their results. `encoding.py` has the wire format.
 
 Both ends belong to one release (`installation.py`), so the messages are not versioned.
 """
@@ -60,8 +60,10 @@ class Topics:
 
 @dataclass
 class Leaders:
-    """Requests the leader epoch and leader (-1 for none) of each partition of a topic. A missing topic has no
-    partitions, or is created with `creates`."""
+    """Requests the leader epoch and the leader of each partition of a topic. The leader is -1 if there is none.
+
+    A missing topic is created if `creates` is set, and otherwise gives an empty result.
+    """
 
     topic: str
     creates: bool = False
@@ -119,8 +121,10 @@ class Read(LeaderRequest):
 
 @dataclass
 class Committing(LeaderRequest):
-    """Requests the transactional ids that this node has decided to commit, but whose commit markers may not be in
-    `written_topic` yet."""
+    """Requests the transactional ids whose commit is still in progress for `written_topic`.
+
+    This node has decided to commit them, but their commit markers may not be in that topic yet.
+    """
 
     written_topic: str
 
@@ -152,8 +156,11 @@ class Encode:
 
 @dataclass
 class Committed(LeaderRequest):
-    """Requests a group's committed offsets as (topic, partition, offset). The request names partitions of
-    `__consumer_offsets`, and the list is empty if none of them stores the group."""
+    """Requests a group's committed offsets, as (topic, partition, offset) tuples.
+
+    The request names the partitions of `__consumer_offsets` to look in. The result is empty if none of them stores the
+    group.
+    """
 
     group: str
 
@@ -172,7 +179,7 @@ class Share:
     start_offset: int
     """The first offset that is neither accepted nor archived."""
     done: list[tuple[int, int]]
-    """The first and last offset of each later range that is accepted or archived."""
+    """The ranges of offsets after `start_offset` that are already accepted or archived, as (first, last) pairs."""
 
 
 @dataclass
@@ -183,7 +190,7 @@ class ConfigureGroup:
 
 @dataclass
 class Refusals:
-    """Asks for descriptions of what the node has refused or dropped since the last reset."""
+    """Asks what the node has rejected or dropped since the last reset. The response is a list of descriptions."""
 
 
 @dataclass
@@ -198,7 +205,10 @@ class ActiveController:
 
 @dataclass
 class Fault:
-    """Injects a fault into `times` client requests; with None, until it is cleared."""
+    """Injects a fault into the next `times` client requests.
+
+    If `times` is None, the fault lasts until it is cleared.
+    """
 
     api: str
     """The name or the number of an API."""
@@ -220,7 +230,7 @@ class ClearFaults:
 
 @dataclass
 class Cut:
-    """Replaces the set of peers that the node cannot reach."""
+    """Simulates a network partition, by replacing the set of peers that the node cannot reach."""
 
     nodes: list[int]
     clients: bool

@@ -101,7 +101,7 @@ def kafka_cluster(
 
 
 def _show_with_failures(request: pytest.FixtureRequest, name: str, broker: Broker | Cluster) -> None:
-    """Adds the broker's contents, its refusals and its new warnings to the report if the test fails."""
+    """Adds details to pytest's report if the test fails: the broker's contents, rejected requests and new warnings."""
     manager = request.config.pluginmanager
     failures = manager.get_plugin(_Failures.NAME)
     if failures is None:

@@ -3,8 +3,8 @@
 The kernel may give an ephemeral port to another process as soon as no socket is bound to it. So this module keeps a
 socket bound to the port, without listening. Linux still lets the node bind that port and listen on it.
 
-Other systems cannot bind an address twice. There the port is chosen outside the ephemeral range, and the UDP port of
-the same number is bound as a marker for other test runs.
+Other systems cannot bind an address twice. On those, the port is chosen outside the ephemeral range. The UDP port with
+the same number is bound, to tell other test runs that the port is taken.
 """
 
 from __future__ import annotations

@@ -57,7 +57,10 @@ class NodeProcess:
         self._log: Any = None
         self._command: list[str] = []
         self.deferred: list[Request] = []
-        """The requests to send once the node is resumed or restarted; see `tell`."""
+        """The requests that `tell` could not send because the node was paused or down.
+
+        They are sent when it runs again.
+        """
 
     @property
     def is_running(self) -> bool:

@@ -1,7 +1,8 @@
 """Reads records, offsets and groups from the nodes that have the current state.
 
-After a fault, an isolated node still answers from its old state, and a new leader does not know yet what was committed.
-So each query goes to the leaders with the newest epoch, and is repeated until all of them are ready.
+Not every node has it: after a fault, an isolated node still answers from its old state, and a new leader does not yet
+know what was committed. So each query goes to the leaders with the newest epoch, and is repeated until all of them are
+ready.
 """
 
 from __future__ import annotations
@@ -80,8 +81,10 @@ class Queries:
         return all(end.high_watermark == end.end_offset for end in self._ends(topic))
 
     def await_replication(self, topic: str) -> None:
-        """Waits briefly until the topic's current records are replicated, because a write with acks=1 returns before
-        the followers have it. The wait never fails, because a test may have stopped the replication on purpose.
+        """Waits briefly until the topic's current records are replicated.
+
+        This is needed because a write with acks=1 returns before the followers have it. A timeout is not an error,
+        because the test may have stopped the replication on purpose.
         """
         ends = self._ends(topic)
         written = {end.partition: end.end_offset for end in ends}

@@ -1,4 +1,4 @@
-"""The one setting that gives the fixtures more time on a slow machine."""
+"""BARNABAS_TEST_TIMEOUT_FACTOR, the environment variable that gives the fixtures more time on a slow machine."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ FACTOR_MAX: Final = 1000
 
 
 def scale_timeout(timeout: float) -> float:
-    """Multiplies a time limit by the user's factor. Raises ValueError."""
+    """Multiplies a time limit by BARNABAS_TEST_TIMEOUT_FACTOR. Raises ValueError if that variable is invalid."""
     text = os.environ.get(VARIABLE, "").strip() or "1"
     with suppress(ValueError):
         factor = float(text)

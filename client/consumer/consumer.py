@@ -334,8 +334,7 @@ class Consumer:
             self._committed.pop(partition, None)
 
     def _find_positions(self) -> None:
-        """Sets the start position of newly assigned partitions, from the committed offsets or else by
-        `auto_offset_reset`.
+        """Sets the start position of newly assigned partitions: the committed offset, or else by `auto_offset_reset`.
 
         If an open transaction is committing a partition's offset, that partition waits for the outcome (KIP-447).
         Otherwise its records could be delivered twice.

@@ -86,9 +86,7 @@ class LenientDecoder:
         return self._serde_or_cause
 
     def _describe(self, schema_id: SchemaId, source: Source, message: str | None) -> tuple[FieldType, set[bytes]]:
-        """Returns the type of a schema's values, and the JSON prefixes, such as `{"Cat":`, that name its union
-        branches.
-        """
+        """Returns a schema's value type, and the JSON prefixes, such as `{"Cat":`, that name its union branches."""
         from schemas.branches import find_unions
 
         type_ = self.serde.registry.schema(schema_id, source.subject).value_type(message)

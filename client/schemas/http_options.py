@@ -28,9 +28,7 @@ class HttpOptions(NamedTuple):
     backoff_s: float = 1.0
     backoff_max_s: float = 20.0
     connect_timeout_s: float = 0.0
-    """The timeout for connecting. 0 means that the transport's general timeout applies, and so it does for
-    `read_timeout_s`.
-    """
+    """The timeout for connecting. Here and in `read_timeout_s`, 0 selects the transport's general timeout."""
     read_timeout_s: float = 0.0
     proxy: tuple[str, int] | None = None
 

@@ -26,9 +26,7 @@ class ClientListener(msgspec.Struct, frozen=True):
     checks_host: bool = True
     """Whether clients should verify the listener's host name. False if the operator has turned that off."""
     takes_passwords: bool = True
-    """Whether an application can still log in with only TLS and a SCRAM-SHA-512 password, as `barnabas init`
-    set it up.
-    """
+    """Whether an application can still log in with only TLS and a SCRAM-SHA-512 password."""
 
 
 class RegistryStatus(msgspec.Struct, frozen=True):

@@ -8,6 +8,8 @@ from __future__ import annotations
 from typing import Final
 
 DEAD_LETTER_RULES_KEY: Final = "barnabas.dead.letter.rules"
-"""The DescribeConfigs key that returns two broker settings for dead letter topics: their name prefix, and whether they
-are created automatically. It must be the only key in the request, and needs no ACL.
+"""The DescribeConfigs key that returns the broker's settings for dead letter topics.
+
+These are the topics' name prefix, and whether they are created automatically. The key must be the only one in the
+request, and needs no ACL.
 """

@@ -68,8 +68,9 @@ class LogReports(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Candidate(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A replica that Barnabas may elect as leader although Kafka's rules would not, because it once had all
-    acknowledged records.
+    """A replica that once had all acknowledged records.
+
+    Barnabas may elect it as leader, although Kafka's rules would not.
     """
 
     broker_id: int

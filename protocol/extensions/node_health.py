@@ -1,8 +1,8 @@
-"""The health of a broker's disks and of its peers' listeners, and the controller's judgement of which broker is
-impaired.
+"""The health of a broker's disks and its peers' listeners, and which broker the controller judges to be impaired.
 
 A broker sends its `HealthReport` in each heartbeat. If any broker is impaired, the response names one, preferably the
-sender. Tools read both the report and that judgement with a DescribeConfigs request that names `HEALTH_STATUS_KEY`.
+sender. Tools read both the report and the impaired broker with a DescribeConfigs request that names
+`HEALTH_STATUS_KEY`.
 """
 
 from __future__ import annotations

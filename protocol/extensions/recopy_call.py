@@ -42,9 +42,7 @@ class RecopyLog(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
     @property
     def lets_reassignment_delete_log(self) -> bool:
-        """Whether a reassignment in this leader epoch may delete the follower's log, even though that log has records
-        that differ from the leader's.
-        """
+        """Whether a reassignment in this leader epoch may delete a follower's log that differs from the leader's."""
         return self.discards and not self.is_chosen
 
     @property

@@ -84,8 +84,9 @@ class Refusal(msgspec.Struct, frozen=True, omit_defaults=True):
     deny_acls: tuple[DenyAcl, ...] = ()
     """The DENY ACLs that would override a new ALLOW ACL for the resource."""
     is_client_working: bool = False
-    """Whether the denial is harmless: the client was only looking up the resource, and it produces or consumes
-    successfully.
+    """Whether the denial is harmless.
+
+    That is so if the client was only looking up the resource, and otherwise produces or consumes successfully.
     """
     scram_iterations: dict[str, int] | None = None
     """For a failed login: the user's SCRAM iteration count for each mechanism.

@@ -122,8 +122,9 @@ class SeriesReply(msgspec.Struct, kw_only=True):
     is_loading: bool = False
     """Whether the broker is still loading the points from before its start, so that they are missing from the reply."""
     has_reached_limit: bool = False
-    """Whether the broker has reached its limit of time series, so that some requested topics or groups may have none of
-    their own.
+    """Whether the broker has reached its limit of time series.
+
+    Some requested topics or groups may then have none of their own.
     """
     is_denied: bool = False
     """Whether the request was denied for lack of the Describe permission.

@@ -139,8 +139,9 @@ class RecordBatch:
 
     @property
     def delete_horizon_ms(self) -> int | None:
-        """The time from which the tombstones and transaction markers of this batch may be deleted, or None if it is not
-        set. The log cleaner stores it in the base_timestamp field.
+        """The time from which this batch's tombstones and transaction markers may be deleted, or None.
+
+        The log cleaner stores it in the base_timestamp field.
         """
         return self.base_timestamp if self.has_delete_horizon else None
 

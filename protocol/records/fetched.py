@@ -32,8 +32,9 @@ class Fetched(NamedTuple):
     is_at_end: bool = False
     """Whether the log had nothing from `start` on."""
     is_truncated: bool = False
-    """Whether the log was truncated: a new leader does not have the records from `start` on, which the reader had
-    already fetched. Reading continues at `start`.
+    """Whether the log was truncated at `start`.
+
+    A new leader lacks the records that the reader had already fetched from there on. Reading continues at `start`.
     """
 
 

@@ -245,9 +245,7 @@ REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], str]]]] = {
 }
 assert REMEDIES.keys() == set(Reason)
 _BLOCKED_IN_0_3: Final = "readers of this replica stop at"
-"""The phrase in a report from a broker of release 0.3 which shows that consumers cannot read past some offset of a
-replica.
-"""
+"""The phrase with which a broker of release 0.3 reports that consumers cannot read past some offset of a replica."""
 _OF_LATER_RELEASE: Final = (Severity.WARNING, lambda case: f"search the log of broker {case.broker} for 'Safeguard'")
 
 
