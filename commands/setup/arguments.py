@@ -1,4 +1,7 @@
-"""The command lines of the setup commands. `barnabas serve` imports this module too, so it imports little."""
+"""Defines the command-line arguments of the setup commands.
+
+`barnabas serve` imports this module too, so the module keeps its own imports few.
+"""
 
 from __future__ import annotations
 
@@ -53,7 +56,7 @@ def add(commands: Commands) -> None:
 
 
 def add_stop_options(parser: argparse.ArgumentParser, timeout: str) -> None:
-    """Adds the options of a command that replaces or removes the program."""
+    """Adds --dry-run, --yes and --timeout to a command that stops the node to upgrade or uninstall Barnabas."""
     _add_dry_run(parser)
     _add_yes(parser)
     text = f"how long to wait until the node can stop (default: {timeout})"

@@ -42,10 +42,10 @@ def check_same_history(setup: NodeSetup, latest: PointHeader) -> None:
 
 
 def check_agreement(setup: NodeSetup, cluster: Membership, known: Sequence[ClusterKey]) -> bool:
-    """Whether all other nodes are running with this host's backup URL and secret.
+    """Returns whether all other nodes are running with this host's backup URL and secret.
 
-    If they are, this URL is the current one. So if its store has a marker saying that the backup has moved elsewhere,
-    the marker is removed.
+    If so, that URL is the cluster's current backup. A "backup has moved" marker in its store is then outdated, and is
+    removed.
     """
     installation, key = setup.installation, setup.key
     others = [each for each in cluster.members.values() if each.id % NODE_IDS_APART != setup.node.id]
@@ -64,9 +64,7 @@ def check_agreement(setup: NodeSetup, cluster: Membership, known: Sequence[Clust
 
 
 def wait_for_backup(client: Client, node_id: int, nodes: Collection[int]) -> None:
-    """Waits until the backup reports the state ok. The timeout restarts while the nodes upload data for the next
-    point.
-    """
+    """Waits until the backup's status is ok. The timeout starts over whenever the nodes have uploaded more data."""
     uploaded_bytes = 0
     points: set[int] = set()
 

@@ -34,7 +34,10 @@ MOVES_MAX: Final = 16
 
 
 def read_marker(installation: Installation, key: ClusterKey) -> str | None:
-    """Returns the URL to which the key's backup has moved. Raises SetupError."""
+    """Returns the new URL from the "backup has moved" marker in the key's backup store, or None without a marker.
+
+    Raises SetupError if the store cannot be read.
+    """
     with open_raw_store(installation, key) as store:
         try:
             data = store.get(BACKUP_MOVED)
@@ -89,7 +92,10 @@ def list_left_backups(installation: Installation, key: ClusterKey, known: Sequen
 
 
 def record_move(installation: Installation, key: ClusterKey, left: Sequence[ClusterKey]) -> None:
-    """Marks the backups in `left` as moved to the URL of `key`, and removes any such marker at that URL."""
+    """Writes a "backup has moved" marker, which names the backup URL of `key`, into each former backup in `left`.
+
+    The backup of `key` is now the current one, so its own marker is removed.
+    """
     for old in left:
         try:
             _write_marker(installation, old, str(key.backup_url))

@@ -1,4 +1,4 @@
-"""The backup of a generated cluster: its URL and credentials, and the checks of its store."""
+"""Reads the backup's URL and credentials from a setup command's options, and checks the backup's store."""
 
 from __future__ import annotations
 
@@ -123,8 +123,9 @@ def _describe_secret_error(key: ClusterKey, error: BackupSecretError) -> str:
 
 
 def find_secret_problem(installation: Installation, key: ClusterKey) -> str | None:
-    """Returns why the key's backup secret does not match its backup, or None. Raises SetupError if the store is
-    unreadable.
+    """Returns an error message if the key's backup secret does not match the stored backup, and otherwise None.
+
+    Raises SetupError if the store cannot be read.
     """
     with open_backup(installation, key) as store:
         try:
@@ -135,7 +136,7 @@ def find_secret_problem(installation: Installation, key: ClusterKey) -> str | No
 
 
 def is_empty(installation: Installation, key: ClusterKey) -> bool:
-    """Whether the store has no object of any backup."""
+    """Whether the store at the key's backup URL is free of backup data, from this or any other cluster."""
     with open_backup(installation, key) as store:
         if any(next(store.list(prefix), None) for prefix in (POINTS, METADATA, DATA)):
             return False
@@ -201,7 +202,7 @@ def plan_folder_access(plan: Plan, installation: Installation, key: ClusterKey) 
 
 
 def describe_folder_risk(installation: Installation, key: ClusterKey) -> list[str]:
-    """Returns the summary's lines about a backup in a folder that would not survive this machine's disk."""
+    """Returns warning lines if a `file://` backup is on the same disk as the data, or its own disk is not mounted."""
     folder = find_folder(key)
     if folder is None:
         return []

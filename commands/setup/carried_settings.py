@@ -1,6 +1,6 @@
-"""Copies the cluster's settings, and those of `--settings`, into a node's server.properties.
+"""Copies the cluster's settings, and the settings in the `--settings` file, into a node's server.properties.
 
-`rules/settings.py` and `rules/security.py` decide which.
+`rules/settings.py` and `rules/security.py` decide which settings are copied.
 """
 
 from __future__ import annotations
@@ -132,9 +132,9 @@ class SettingsPlanner:
         return {node: rules.adapt_settings(each, self._generated, listeners) for node, each in reported.items()}
 
     def _apply(self, settings: ClusterSettings) -> tuple[ClusterSettings, dict[str, str]]:
-        """Adds `--settings` to `settings`. Returns the keys to set in server.properties, and the file's whole result.
+        """Applies the `--settings` file on top of `settings`. Raises SetupError if the result is invalid.
 
-        Raises SetupError if the result is invalid.
+        Returns the keys to change in server.properties, and all settings that the file will then have.
         """
         before = self._present or self._generated
         given, warnings = self._select_given(settings)
@@ -151,7 +151,7 @@ class SettingsPlanner:
         return {name: after.get(name) for name in (*changed, *given)}, after
 
     def _select_given(self, settings: ClusterSettings) -> tuple[dict[str, str], list[str]]:
-        """Returns the part of `--settings` that applies to a node with these settings, and the warnings about it."""
+        """Returns the entries of the `--settings` file to apply on top of `settings`, and warnings for the user."""
         given, file, warnings = dict(self._given), self._given_file, []
         if overriding := security.find_overriding_keys(settings, given):
             names = ", ".join(overriding)

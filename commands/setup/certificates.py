@@ -39,8 +39,9 @@ class Authority(NamedTuple):
         return self.certificate.public_bytes(Encoding.DER), private_key
 
     def issue(self, name: str, host: str | None = None) -> str:
-        """Issues a certificate, and returns it with its key as a PEM key store. Without a `host`, only a client can use
-        it.
+        """Issues a certificate, and returns its private key and the certificate as one PEM text.
+
+        Without a `host`, the certificate is valid only for client authentication.
         """
         return self.issue_for_hosts(name, [] if host is None else [host])
 
@@ -56,7 +57,7 @@ class Authority(NamedTuple):
         return encode_key(key) + certificate.decode()
 
     def has_issued(self, store: bytes, host: str | None = None) -> bool:
-        """Whether a PEM key store has a certificate of this CA for the host."""
+        """Whether this CA issued the certificate in the PEM key store, and for `host` if one is given."""
         with suppress(ValueError, TypeError, InvalidSignature, x509.ExtensionNotFound):
             certificate = x509.load_pem_x509_certificates(store)[0]
             certificate.verify_directly_issued_by(self.certificate)
@@ -106,8 +107,9 @@ def list_hosts(certificate: x509.Certificate) -> list[str]:
 def _begin_certificate(
     subject: x509.Name, key: ec.EllipticCurvePrivateKey, issuer: x509.Name, issuer_key: ec.EllipticCurvePrivateKey
 ) -> x509.CertificateBuilder:
-    """Returns a certificate builder with the validity and the extensions that strict verifiers, like Python 3.13,
-    demand.
+    """Returns a certificate builder with the validity period and the standard extensions already set.
+
+    Strict verifiers, such as Python 3.13, require these extensions.
     """
     is_authority = key is issuer_key
     usage = x509.KeyUsage(

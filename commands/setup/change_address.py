@@ -1,4 +1,5 @@
-"""`barnabas change-address`: changes the local node's host name or address, and its addresses for the other nodes.
+"""`barnabas change-address`: changes the local node's host name or IP address, and the addresses at which it looks for
+the other nodes.
 
 It needs no running cluster, since all addresses may have changed at once. The controllers find each other through their
 files, and then update the addresses that the quorum has stored.

@@ -141,8 +141,9 @@ def _change_acls(client: Client, name: str, before: Set[Rule], after: Set[Rule])
 
 
 def _check_name(installation: Installation, client: Client, name: str) -> bool:
-    """Whether the user exists and was created by `barnabas client`. Raises SetupError if the name belongs to another
-    user.
+    """Returns True if `barnabas client` has already created the user `name`, and False if the name is free.
+
+    Raises SetupError if the name belongs to a user that was created in another way.
     """
     passwords = describe_passwords(client, [name]).get(name)
     if passwords and is_generated_password(passwords):

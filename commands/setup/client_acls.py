@@ -1,4 +1,4 @@
-"""Chooses the ACLs of an application's user. Pure."""
+"""Chooses the ACLs of an application's user. The functions do no I/O."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def _match_name(kind: ResourceType, name: str) -> Pattern:
 
 
 DEAD_LETTERS: Final = "dlq"
-"""The first part of the names of dead letter topics. By Kafka's default, they must begin with it and a dot."""
+"""The prefix of dead letter topics' names. By default, Kafka requires such a name to begin with `dlq.`."""
 _KINDS: Final = (ResourceType.TOPIC, ResourceType.GROUP, ResourceType.TRANSACTIONAL_ID)
 READ_SCHEMAS: Final = Rule(SCHEMAS, Operation.READ)
 WRITE_SCHEMAS: Final = Rule(SCHEMAS, Operation.WRITE)
@@ -87,7 +87,10 @@ def choose_rules(name: str, present: Set[Rule], requested: RequestedAccess, *, i
 
 
 def find_schema_denials(acls: Mapping[Pattern, Iterable[Entry]], name: str, rules: Set[Rule]) -> dict[str, set[Rule]]:
-    """Returns the deny ACLs that keep the client `name` from registering schemas, by user (`name` or `*`)."""
+    """Returns the deny ACLs that keep the client `name` from registering schemas.
+
+    The result's keys are the users that the ACLs apply to: `name` or the wildcard `*`.
+    """
     by_user = {name: rules, WILDCARD: find_rules(acls, WILDCARD)}
     return {user: found for user, own in by_user.items() if (found := set(filter(_denies_registering, own)))}
 
@@ -120,7 +123,7 @@ def _deny_internal_names() -> set[Rule]:
 
 
 def find_prefixes(rules: Set[Rule]) -> list[str]:
-    """Returns the prefixes under which the rules allow everything with topics, groups and transactional ids."""
+    """Returns each name prefix for which `rules` allow all operations on topics, groups and transactional ids."""
     names = {each.pattern.name for each in rules}
     return sorted(name for name in names if name and _allow_prefix(name) <= rules)
 
@@ -142,7 +145,7 @@ def build_acls(rules: Iterable[Rule], user: str) -> dict[Pattern, list[Entry]]:
 
 
 def describe_rules(rules: Iterable[Rule]) -> list[str]:
-    """Returns lines in the words of `barnabas acl`, such as `allow read,write topic orders`."""
+    """Formats the rules in the syntax of `barnabas acl`, such as `allow read,write topic orders`."""
     operations: dict[tuple[str, str], list[str]] = {}
     for rule in sorted(rules):
         resource = kind_word(rule.pattern)

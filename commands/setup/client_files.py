@@ -21,7 +21,10 @@ from credentials.outgoing import read_file
 from credentials.stores import trusted_certificates
 
 LOGIN_FILE: Final = "login.properties"
-"""The file in a client's folder that names its cluster and user. It is written first, to mark whose folder this is."""
+"""The file that records which cluster and user a client's settings folder belongs to.
+
+It is written first, so that even an incomplete folder shows its owner.
+"""
 CA_FILE: Final = "ca.pem"
 _VERSION_KEY: Final = "settings.version"
 VERSION: Final = 2
@@ -41,9 +44,7 @@ def describe_access(cluster: Membership, cluster_id: str, ca: str) -> ClusterAcc
 
 
 def read_client_ca(installation: Installation) -> str:
-    """Returns the PEM certificates that clients must trust: the cluster's CA, and any that the client listener also
-    trusts.
-    """
+    """Returns the PEM certificates that clients must trust: the cluster's CA and the client listener's trust store."""
     properties = load_config(installation).listener_properties(CLIENTS)
     try:
         trusted = trusted_certificates(properties, lambda file: read_file(str(installation.folder / file)))

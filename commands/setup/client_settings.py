@@ -1,4 +1,4 @@
-"""An application's settings, in the form that each client library takes. Pure.
+"""Builds an application's settings in the format of each client library. The functions do no I/O.
 
 With their defaults, libraries look for a new leader only after a request to a silent node has timed out, which takes up
 to a minute. So the settings refresh the metadata often, and shorten the timeouts. Only idempotent producers get a short
@@ -20,8 +20,9 @@ from protocol.sasl.scram import SCRAM_SHA_512
 _REFRESH_MS: Final = 5000
 _CONNECT_TIMEOUT_MS: Final = 5000
 _JAVA_CONNECT_TIMEOUT_MS: Final = 2000
-"""The connection setup timeout for Java clients. Unlike librdkafka's, it doubles after each failure, so it can be
-short.
+"""The connection setup timeout for Java clients.
+
+It can be shorter than librdkafka's, because Java clients double the timeout after each failure.
 """
 _REQUEST_TIMEOUT_MS: Final = 10_000
 
@@ -81,7 +82,7 @@ class ClientFile(NamedTuple):
     defaults: Mapping[str, Any] = {}
     """Recommended settings, which the user may change or remove."""
     since_version: int = 1
-    """The first version of the folder that has this file."""
+    """The lowest version of a client's settings folder (`client_files.VERSION`) that includes this file."""
 
 
 def build_client_files(

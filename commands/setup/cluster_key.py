@@ -35,7 +35,10 @@ CA: Final = "ca"
 BACKUP: Final = "backup"
 CREDENTIALS: Final = "credentials"
 FIRST_TIME_REVISION: Final = 10**12
-"""The lowest revision that is a timestamp in milliseconds. Lower ones are counters from releases up to 0.6.0."""
+"""The boundary between the two kinds of revision numbers in a cluster key.
+
+Revisions from this value on are timestamps in milliseconds. Lower ones are counters from releases up to 0.6.0.
+"""
 
 
 class _Format(msgspec.Struct):
@@ -64,11 +67,12 @@ class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
     settings_revision: int = 0
     """The highest value in `revisions`. Releases up to 0.6.0 know only this field, and increment it for each change."""
     revisions: dict[str, int] = {}
-    """The revision of each part of the key, such as the CA or the backup, so that an older copy cannot undo a
-    change.
+    """For each part of the key, such as the CA or the backup, a number that grows whenever that part changes.
+
+    When copies of the key are merged, these numbers keep an older copy from undoing a change.
     """
     user_id: int | None = None
-    """The id of the service user. A backup in a shared folder needs the same one on all hosts."""
+    """The Unix user id that runs the node. A backup in a shared folder needs the same id on all hosts."""
 
     def __repr__(self) -> str:
         return f"ClusterKey({self.cluster_id})"
@@ -166,7 +170,7 @@ def renew_revisions(key: ClusterKey, *parts: str) -> ClusterKey:
 
 
 def count_revision(old: ClusterKey, new: ClusterKey) -> ClusterKey:
-    """Returns `new`, with a new revision for each part, such as the CA or the backup, that differs from `old`."""
+    """Returns the key `new` with a higher revision for each part (such as the CA) that has changed since `old`."""
     return renew_revisions(new, *(part for part, value in new.parts.items() if value != old.parts.get(part)))
 
 

@@ -1,4 +1,5 @@
-"""Lists the changes to generated defaults since 0.4.0, and decides which of them an older file gets. Pure.
+"""Lists the defaults of generated files that have changed since 0.4.0, and decides which of the changes an existing
+file gets. The functions do no I/O.
 
 The builders (`node_settings.py`, `units.py`) give today's defaults. A row of `DEFAULT_CHANGES` says what earlier
 releases wrote instead, so a key that has any other value is the user's edit. A file's header records its revision,
@@ -55,7 +56,7 @@ class Upgrade(NamedTuple):
     """The keys of one generated file that `DEFAULT_CHANGES` affects, grouped by what an upgrade does with them."""
 
     due: dict[str, DefaultChange]
-    """The keys that still have a former default, and get today's."""
+    """The keys that still have a former default value. The upgrade sets them to the current default."""
     edited: dict[str, DefaultChange]
     """The keys that have a new default, but keep the value that the user has set."""
     excluded: set[str]

@@ -1,4 +1,7 @@
-"""Files of environment variables, one NAME=VALUE in each line, for systemd's `EnvironmentFile=` and for `--dir`."""
+"""Reads and edits files of environment variables, which have one NAME=VALUE per line.
+
+systemd loads these files with `EnvironmentFile=`. For a node set up with `--dir`, the commands load them instead.
+"""
 
 from __future__ import annotations
 
@@ -84,7 +87,10 @@ def _parse_credential(line: str) -> tuple[str, str]:
 
 
 def find_misread_lines(file: Path, *, is_for_systemd: bool) -> list[str]:
-    """Returns a warning for each line that a service reads differently from a shell or from this module."""
+    """Returns a warning for each line of an environment file that the service would not read as the user expects.
+
+    For example, a trailing `# comment` becomes part of the value.
+    """
     return [
         f"line {number} of {file}: {problem}"
         for number, line in enumerate(read_lines(file), 1)

@@ -43,7 +43,7 @@ class FileFormat(NamedTuple):
     read: Callable[[Path], Mapping[str, Any]]
     edit: Callable[[str, Mapping[str, Any]], str]
     empty: str | None = None
-    """The text of an empty file, for a format such as JSON that has no comments for a header."""
+    """The initial text of a new file, if the format cannot have a header comment: `{}` for JSON. Otherwise None."""
 
 
 def _read_json(file: Path) -> dict[str, Any]:
@@ -127,8 +127,7 @@ def edit_settings(file: Path, changes: Mapping[str, Any]) -> str:
 
 
 def encode_settings(file: Path, text: str) -> bytes:
-    """Encodes a settings file's new text: in Latin-1 if it is a properties file in that encoding, and otherwise in
-    UTF-8.
+    """Encodes a settings file's new text in UTF-8, or in Latin-1 if the existing properties file is in Latin-1.
 
     Apache Kafka reads Latin-1, so changing a file's encoding would change the values of other keys.
     """

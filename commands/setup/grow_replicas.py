@@ -145,8 +145,9 @@ class ReplicaGrowth:
         self._set_minimums({name: MIN_IN_SYNC for name in self.find_low_minimums() if name in INTERNAL_TOPICS})
 
     def _read_lowered(self) -> dict[str, int | None]:
-        """Returns the saved min.insync.replicas of each topic where it was temporarily lowered. None means it was
-        inherited.
+        """Returns the original min.insync.replicas of each topic for which `grow` has temporarily lowered it.
+
+        None means that the topic had no value of its own.
         """
         return dict(json.loads(self._lowered_file.read_bytes())) if self._lowered_file.exists() else {}
 
@@ -162,8 +163,9 @@ class ReplicaGrowth:
         }
 
     def _set_minimums(self, wanted: Mapping[str, int | None]) -> None:
-        """Sets min.insync.replicas of topics, and waits until the broker reports it. None removes a topic's own
-        value.
+        """Sets min.insync.replicas for each topic in `wanted`, and waits until the broker reports the new values.
+
+        None removes the topic's own value.
         """
         client = self._client
 

@@ -126,7 +126,7 @@ def check_service_access(user_id: int, data: Path) -> None:
 
 
 def list_contents(folder: Path) -> list[str]:
-    """Returns the names in a folder, without those that a file system keeps there."""
+    """Returns the names of a folder's entries, except the file system's own, such as `lost+found`."""
     return sorted({each.name for each in folder.iterdir()} - {"lost+found", ".snapshot", ".zfs"})
 
 
@@ -155,7 +155,7 @@ def succeeds_as(user_id: int, words: Sequence[str]) -> bool:
 
 
 def read_identity(data: Path) -> MetaProperties | None:
-    """Returns the ids in a data directory; None if it is not formatted."""
+    """Returns the content of a data directory's meta.properties, or None if the directory is not formatted."""
     try:
         return read_meta_properties(DiskFiles(), str(data))
     except DecodeError as error:
@@ -163,7 +163,7 @@ def read_identity(data: Path) -> MetaProperties | None:
 
 
 def read_stored_settings(node: NodeSpec) -> Mapping[str, str] | None:
-    """Returns the cluster's settings in the node's metadata log; None if that has no records yet."""
+    """Reads the cluster-wide dynamic settings from the node's metadata log. Returns None if the log is empty."""
     metadata = SalvagedMetadata(DiskFiles(), str(node.find_data() / METADATA_DIRECTORY))
     return metadata.image.configs.of_cluster() if metadata.end_offset else None
 

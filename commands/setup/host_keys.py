@@ -28,12 +28,13 @@ from config.single_node import CLUSTER_ID_KEY
 
 
 class HostKeys:
-    """The cluster keys that a command works with, derived from `--key`, cluster.key and the hidden .applied.key."""
+    """The versions of the cluster key on a host: from `--key`, from cluster.key, and from the hidden .applied.key."""
 
     def __init__(self, installation: Installation, given_file: Path | None = None, *, is_restore: bool = False) -> None:
-        """Raises SetupError if there is no key, or if a key belongs to another cluster.
+        """Reads the host's cluster keys, and the key in `given_file` (`--key`).
 
-        Except in a restore, it also does so if the host has a newer CA than the key in `given_file`.
+        Raises SetupError if there is no key, or if a key belongs to another cluster. Unless `is_restore` is set, a
+        given key with an older CA than the host's is an error too.
         """
         settings = read_settings(installation.server_settings) if installation.is_set_up else {}
         applied, stored = installation.read_applied_key(), installation.read_key()
@@ -53,11 +54,14 @@ class HostKeys:
         self.installed = installed = _find_installed(stored, applied, settings, self._read_secret)
         """The cluster key that matches the host's generated files as they are now, or None."""
         self.own = installed
-        """The `installed` key, with the CA of cluster.key unless that CA is older."""
+        """The host's own key, regardless of `--key`. This is `installed`, but with the CA from cluster.key.
+
+        If cluster.key is missing or has an older CA, the CA of `installed` is kept.
+        """
         if stored is not None and installed is not None and not is_replaced_by(stored, installed):
             self.own = installed.with_ca_of(stored)
         self.base = given or self.own or key
-        """The key whose CA the host should use."""
+        """The key whose CA the host should use: the key from `--key` if there is one, and otherwise `own`."""
         self.candidates = [each for each in (given, stored, installed) if each is not None]
         if given_file is not None and not is_restore:
             check_not_outdated(installation, given_file, key, self.own)
@@ -97,7 +101,11 @@ def _find_installed(
     settings: Mapping[str, str],
     read_secret: Callable[[], str | None],
 ) -> ClusterKey | None:
-    """Returns the key that matches server.properties (`settings`). It reads node.env only for an edited backup URL."""
+    """Reconstructs the cluster key that matches the host's server.properties, whose content is `settings`.
+
+    `stored` is the key in cluster.key, and `applied` is the key from which the files were last generated. `read_secret`
+    returns the backup secret in node.env, and is called only if neither key has the backup URL in `settings`.
+    """
     key = applied or stored
     if key is None or not settings:
         return key

@@ -59,7 +59,7 @@ FIRST_ID = 1
 
 
 class _PlannedNode(NamedTuple):
-    """The result of planning the steps that come before the node's start."""
+    """What `init` needs to know to start the node, after it has planned the node's files and data."""
 
     setup: NodeSetup
     files: PlannedFiles
@@ -192,8 +192,9 @@ def _apply_options(
 
 
 def _plan_host(installation: Installation, node: NodeSpec, key: ClusterKey) -> tuple[NodeSetup, PointHeader | None]:
-    """Checks the host and the backup's store, and plans their preparation. Returns the setup and the newest backup
-    point.
+    """Checks the host and the backup's store, and plans the steps that prepare both.
+
+    Returns the new `NodeSetup`, and the newest backup point if there is one.
     """
     setup = NodeSetup(Plan(), installation, node, key)
     setup.plan_host()
@@ -235,9 +236,9 @@ def _wait_for_replicas(setup: NodeSetup) -> None:
 
 
 def _set_users(setup: NodeSetup) -> None:
-    """Sets the built-in users' passwords to those derived from the cluster key, if that has not been done yet.
+    """Sets the built-in users' passwords to the values derived from the cluster key, unless an earlier run did so.
 
-    If it has, a password that differs only causes a warning, because it may have been replaced after a leak.
+    A password that has changed since then is kept with a warning, because it may have been replaced after a leak.
     """
     installation, key = setup.installation, setup.key
     address, ca = Address(setup.node.host, setup.node.ports.clients), read_client_ca(installation)

@@ -85,10 +85,10 @@ class Installation:
         return read_key(self.key) if self.key.exists() else None
 
     def read_applied_key(self) -> ClusterKey | None:
-        """Returns the cluster key that the node's files were generated from, or None.
+        """Returns the cluster key that the node's files were generated from, or None if that is unknown.
 
-        The key is ignored unless server.properties has the same cluster id. It is in a hidden file, which could be left
-        over from an earlier cluster after `rm *`.
+        The key is stored in a hidden file, which `rm *` leaves behind. So it may belong to an earlier cluster, and is
+        ignored unless server.properties has the same cluster id.
         """
         if not (self.applied_key.exists() and self.server_settings.exists()):
             return None
@@ -96,19 +96,22 @@ class Installation:
         return key if read_properties(str(self.server_settings)).get(CLUSTER_ID_KEY) == key.cluster_id else None
 
     def read_key_in_use(self) -> ClusterKey:
-        """Returns the key in cluster.key if the node trusts its CA, or else the key its files were generated from."""
+        """Returns the cluster key with which to connect to the local node.
+
+        This is cluster.key if the node trusts that key's CA. Otherwise it is the key that the node's files were
+        generated from, if known.
+        """
         key = read_key(self.key)
         return key if self.trusts(key) else self.read_applied_key() or key
 
     def trusts(self, key: ClusterKey) -> bool:
-        """Whether the node's ca.pem contains the key's CA certificate. The user may have added other certificates to
-        it.
-        """
+        """Whether the node's ca.pem contains the key's CA certificate. The file may have other certificates too."""
         return self.ca.exists() and base64.b64encode(key.ca_certificate) in b"".join(self.ca.read_bytes().split())
 
     def find_foreign_files(self) -> list[Path]:
-        """Returns existing files that the setup commands would overwrite but did not create, as from a node set up by
-        hand.
+        """Returns the files that a setup command would overwrite, although no setup command created them.
+
+        For example, they may belong to a node that was set up by hand.
         """
         if self.key.exists() or self.founding_key.exists() or self.is_set_up:
             return []
@@ -125,8 +128,9 @@ class Installation:
         return shlex.join(["barnabas", *words, "--dir", str(self.folder)])
 
     def lock(self) -> None:
-        """Locks the installation against other commands until this process ends. A new folder is locked when it is
-        created.
+        """Locks the installation's folder against other commands until this process exits.
+
+        This does nothing if the folder does not exist yet. `write` takes the lock when it creates the folder.
         """
         if self._lock is None and self.folder.is_dir():
             self._lock = lock_folder(self.folder)
@@ -141,8 +145,9 @@ class Installation:
             write_file(file, content, PUBLIC if mode == PUBLIC else PRIVATE)
 
     def find_service_user(self) -> pwd.struct_passwd | None:
-        """Returns the system user that runs the node, or None if the node runs as the caller or the user does not exist
-        yet.
+        """Returns the system user that runs the node.
+
+        Returns None if that user does not exist yet, or if the node was set up with `--dir` and so runs as the caller.
         """
         try:
             return pwd.getpwnam(SERVICE_USER) if self.is_system else None

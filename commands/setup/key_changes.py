@@ -85,7 +85,9 @@ def find_unapplied_variables(installation: Installation, old: ClusterKey, key: C
 def build_notice(
     installation: Installation, key: ClusterKey, before: Sequence[ClusterKey], *, is_required: bool
 ) -> list[str]:
-    """Returns the lines that ask the user to save the changed cluster key. There are none if nothing important changed.
+    """Returns the lines that ask the user to save the cluster key again, or an empty list if that is unnecessary.
+
+    Saving is necessary if the CA, the backup or an alert receiver has changed, or if `is_required` is set.
 
     `before` has the host's previous keys, beginning with the key that its files were generated from.
     """

@@ -68,7 +68,10 @@ def warn_of_cordon(setup: NodeSetup) -> None:
 
 
 def read_dynamic_settings(client: Client, node_id: int) -> dict[str, str | None]:
-    """Returns the settings that are stored for this broker alone, except those that it ignores. A secret is None."""
+    """Returns the dynamic settings of one broker, without cluster-wide defaults. Secret values are None.
+
+    Stored settings that the broker ignores are not included.
+    """
     resource = Resource(BROKER, str(node_id))
     synonyms = (
         each for entry in describe_configs(client, [resource], synonyms=True)[resource] for each in entry.synonyms
@@ -101,7 +104,7 @@ def _remove_cordon(setup: NodeSetup, directories: LogDirectories) -> None:
 
 
 def _alter(client: Client, node_id: int, wanted: dict[str, str | None]) -> None:
-    """Sets or removes (None) the broker's settings, and waits until it has applied that."""
+    """Changes the broker's dynamic settings, and waits until it has applied them. A value of None removes a setting."""
     changes = {name: value for name, value in wanted.items() if value is not None}
     alter_configs(client, Resource(BROKER, str(node_id)), changes, sorted(wanted.keys() - changes.keys()))
 

@@ -21,7 +21,7 @@ class LogDirectories(NamedTuple):
     unformatted: list[Path]
 
     def has_new_disk(self, node: NodeSpec) -> bool:
-        """Whether some directory is unformatted, although the node keeps its metadata directory."""
+        """Whether the node's metadata directory is formatted, but another log directory still has to be formatted."""
         return bool(self.unformatted) and node.data not in self.unformatted
 
 
@@ -40,8 +40,8 @@ def list_directories(installation: Installation, node: NodeSpec) -> list[Path]:
 def read_directories(installation: Installation, node: NodeSpec) -> LogDirectories:
     """Sorts the node's log directories into formatted and unformatted ones.
 
-    An unreadable directory is left out, unless it is the metadata directory. The node can start without it, and reports
-    the failure itself.
+    An unreadable metadata directory raises an error. Any other unreadable directory is left out, because the node can
+    start without it, and then reports the failure itself.
     """
     found = LogDirectories([], [])
     for each in list_directories(installation, node):
@@ -94,7 +94,7 @@ def ask_about_empty(plan: Plan, directories: LogDirectories) -> None:
 def check_can_start(installation: Installation, node: NodeSpec) -> None:
     """Raises SetupError if an unformatted log directory would keep the node from restarting.
 
-    The metadata directory is not checked, because the node itself explains its loss.
+    The metadata directory is not checked, because the node reports a clear error itself if that directory is lost.
     """
     if unformatted := [each for each in read_directories(installation, node).unformatted if each != node.data]:
         join = installation.format_command("join", str(node.id), node.host)

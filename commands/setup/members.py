@@ -1,4 +1,4 @@
-"""Asks a running cluster for its nodes, and waits for their state."""
+"""Connects to a running cluster, lists its nodes, and waits until nodes can be stopped safely."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ class Membership(NamedTuple):
 
     @property
     def hosts(self) -> dict[int, str | None]:
-        """Each broker's host on the listener between brokers."""
+        """The host name of each broker's inter-broker listener, by broker id. None if it is unknown."""
         reported = {each.id: read_inter_broker_host(each.settings, each.address) for each in self.serving}
         return complete_hosts({each.id: each.address.host for each in self.members.values()}, reported)
 
@@ -85,8 +85,9 @@ class Membership(NamedTuple):
 
 
 def set_addresses(key: ClusterKey, of_brokers: Iterable[object], of_controllers: Iterable[object]) -> ClusterKey:
-    """Returns the cluster key with these broker and controller addresses, sorted so that equal sets give equal
-    files.
+    """Returns the cluster key with these broker and controller addresses.
+
+    The addresses are sorted, so that the same addresses always produce the same files.
     """
     return replace(
         key, brokers=tuple(sorted(set(map(str, of_brokers)))), controllers=tuple(sorted(set(map(str, of_controllers))))
@@ -120,7 +121,7 @@ def connect_with_key(
 
 
 def is_node_at(key: ClusterKey, address: str) -> bool:
-    """Whether a node with this key's CA responds at the address."""
+    """Whether a node responds at `address` with a certificate from the key's CA."""
     with connect_with_key(key, [address], PROBE_SETTINGS) as client:
         try:
             client.connection(parse_addresses(address)[0])

@@ -44,9 +44,9 @@ def read_host(installation: Installation) -> Host:
 
 
 def choose_node(installation: Installation, options: argparse.Namespace, node_id: int, replicas: int) -> NodeSpec:
-    """Returns the node's address, ports and data folder: from the options, or else from the host's files.
+    """Returns the node's address, ports and data folder, from the options or else from the host's files.
 
-    For a node that already has data, options that would change them raise SetupError.
+    Raises SetupError if the options would change these values for a node that already has data.
     """
     bind_address = choose_bind_address(options.host)
     data = None if options.data is None else Path(os.path.abspath(options.data))
@@ -67,9 +67,9 @@ def choose_node(installation: Installation, options: argparse.Namespace, node_id
 
 
 def read_option_files(options: argparse.Namespace) -> None:
-    """Reads the files that options name, and stores their contents in `options`.
+    """Reads the files that command-line options refer to, and stores their contents in `options`.
 
-    This happens once, because a file with secrets may be a pipe.
+    Each file is read only once, because a file with secrets may be a pipe.
     """
     settings, credentials = getattr(options, "settings", None), getattr(options, "backup_credentials", None)
     options.given_settings = settings and read_given_settings(settings)
@@ -92,8 +92,9 @@ def read_given_settings(file: Path) -> GivenSettings:
 
 
 def read_receivers(options: argparse.Namespace) -> dict[str, str]:
-    """Returns the watcher's environment variables for --notify, --webhook and --ping. Errors do not quote the secret
-    values.
+    """Turns --notify, --webhook and --ping into environment variables for the watcher (`doctor --watch`).
+
+    The values are secret, so error messages do not quote them.
     """
     variables = {}
     for option in ("notify", "webhook", "ping"):

@@ -1,4 +1,4 @@
-"""The contents of a node's generated files."""
+"""Builds the contents of a node's generated properties files, such as server.properties."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ class Ports(NamedTuple):
 
 
 def choose_ports(first: int | None) -> Ports:
-    """Returns a node's ports: the defaults, or consecutive ones from `first` if that is given and is not 9092."""
+    """Returns consecutive ports that start at `first`, or the default ports if `first` is None or 9092."""
     return Ports() if first is None or first == Ports().clients else Ports(*range(first, first + len(Ports._fields)))
 
 
@@ -84,7 +84,7 @@ class NodeSpec(NamedTuple):
 
     @property
     def local_address(self) -> str:
-        """Where the console and the metrics listen. They have no TLS, so they stay on loopback."""
+        """The loopback address on which the console and the metrics endpoint listen. They have no TLS."""
         return self.bind_address if is_loopback(self.bind_address) else "127.0.0.1"
 
 
@@ -208,7 +208,10 @@ def build_registry_settings(installation: Installation, node: NodeSpec, key: Clu
 
 
 def build_admin_settings(installation: Installation, node: NodeSpec, key: ClusterKey) -> dict[str, str]:
-    """Returns the contents of admin.properties. It uses a certificate, so no password or ACL change can lock it out."""
+    """Returns the contents of admin.properties, the client settings of the administrator.
+
+    The administrator logs in with a certificate, and so cannot be locked out by a change of passwords or ACLs.
+    """
     return {
         "bootstrap.servers": ",".join(dict.fromkeys([str(node.broker_address), *key.brokers])),
         "security.protocol": "SSL",

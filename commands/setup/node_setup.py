@@ -52,7 +52,7 @@ from config.gateway import REST_HTTPS_KEY
 
 
 class WantedFiles(NamedTuple):
-    """What a command asks of `NodeSetup.plan_files`, besides the files that follow from the node and its key."""
+    """A command's options for writing a node's files (`NodeSetup.plan_files`), such as settings to override."""
 
     settings: Mapping[str, str | None] = {}
     """The keys to set in server.properties, even over the user's edits. None removes a key."""
@@ -87,7 +87,7 @@ class WantedFiles(NamedTuple):
 
 
 class PlannedFiles(NamedTuple):
-    """What the steps after `NodeSetup.plan_files` need to know about the planned file changes."""
+    """The consequences of a plan's file changes for the later steps that start the node and its watcher."""
 
     needs_restart: bool
     new_receivers: Mapping[str, str]
@@ -192,8 +192,9 @@ class NodeSetup:
         return PlannedFiles(needs_restart, {**inherited, **wanted.receivers})
 
     def _move_first_directory(self, old_node: NodeSpec) -> dict[str, str | None]:
-        """Returns the settings that move the metadata directory to the one from `--data`, and keep the other log
-        directories.
+        """Returns the settings that replace the old metadata directory with the one from `--data`.
+
+        The other log directories stay in log.dirs.
         """
         if old_node.data == self.node.data:
             return {}
@@ -245,7 +246,7 @@ class NodeSetup:
     ) -> None:
         """Writes the cluster key, prints the reminder to save it, and then writes the generated files.
 
-        With this order, the node never has a secret that the owner was not told to save.
+        This order ensures that the owner is told to save a new secret before the node can use it.
         """
         if needs_restart:
             self.installation.write(self.installation.restart_marker, b"")
@@ -263,8 +264,8 @@ class NodeSetup:
     def plan_format(self, directories: LogDirectories, *, founds_cluster: bool = False) -> None:
         """Plans to format the unformatted log directories.
 
-        If the metadata directory is not among them, a running node is not stopped for this. It must restart
-        afterwards (`WantedFiles.forces_restart`).
+        A running node is stopped for this only if its metadata directory has to be formatted. Otherwise the caller must
+        request a restart with `WantedFiles.forces_restart`.
         """
         installation = self.installation
         words = [f"--cluster-id={self.key.cluster_id}", f"--config={installation.server_settings}"]
@@ -322,7 +323,10 @@ class NodeSetup:
         self.start_and_wait()
 
     def finish_interrupted_restart(self) -> NodeSetup:
-        """Starts the node if an interrupted restart has left it stopped. Returns the setup for the state after that."""
+        """Starts the node if an interrupted restart has left it stopped, and waits until a running node responds.
+
+        Returns the `NodeSetup` to use from then on, whose `was_running` is up to date.
+        """
         if self.was_running:
             self.wait_until_responding(str(self.node.broker_address))
         elif self.installation.restart_marker.exists():
@@ -355,10 +359,10 @@ class NodeSetup:
         return missing
 
     def wait_unless_quorum_is_down(self, required: Sequence[str] = ()) -> list[str]:
-        """Waits until the started node is ready, unless it depends on controllers that are down.
+        """Waits until the started node is ready, and returns an empty list.
 
-        Returns the addresses of the controllers that are down in that case, and otherwise an empty list. The node needs
-        a quorum, and also each controller in `required`.
+        The node cannot become ready without a quorum, or while a controller in `required` is down. In these cases, the
+        method does not wait, and returns the addresses of the controllers that are down.
 
         The responding controllers are asked whether the quorum has a leader. Counting them would not work, because the
         cluster key may list replaced machines, and lack machines that joined later.
@@ -384,8 +388,9 @@ class NodeSetup:
             raise SetupError(f"the node has stopped. Its log ({service.log_hint}) ends:\n{service.read_last_lines()}")
 
     def wait_until_responding(self, address: str) -> None:
-        """Waits until the node responds at `address`. A broker's listener does so only once it has caught up and serves
-        clients.
+        """Waits until the node responds at `address`.
+
+        A broker responds only once it has caught up with the metadata and serves clients.
         """
         service = self.services.node
 

@@ -16,8 +16,9 @@ from protocol.extensions.node_health import HealthReport, ListenerRole
 
 
 def warn_of_faulty_nodes(client: Client, nodes: Iterable[int]) -> None:
-    """Warns about nodes whose health reports show a fault. This is no error, so that a dead node can still be
-    replaced.
+    """Warns about nodes whose health reports show a fault.
+
+    A fault does not fail the command, because the user may be running it to replace a dead node.
     """
     reports = _ask_reports(client, nodes)
     for node, reason in sorted({*find_faulty_brokers(reports).items(), *find_faulty_voters(reports).items()}):

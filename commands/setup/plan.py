@@ -1,4 +1,4 @@
-"""The steps of a command, which it shows before it runs any of them."""
+"""`Plan`, the list of steps that a setup command prints first and then runs, and helpers for these steps."""
 
 from __future__ import annotations
 
@@ -97,9 +97,9 @@ def wait_until_clear(
     timeout_s: float | None = WAIT_S,
     read_progress: Callable[[], int] = lambda: 0,
 ) -> None:
-    """Calls `find_obstacle` until it returns None, and prints the obstacle if it lasts.
+    """Polls `find_obstacle` until it returns None instead of a reason to wait. A long wait prints that reason.
 
-    Raises SetupError after the timeout, which restarts whenever `read_progress` returns a higher number.
+    Raises SetupError after `timeout_s`. The timeout starts over whenever `read_progress` returns a higher number.
     """
     begun_s = progress_s = time.monotonic()
     progress = read_progress()

@@ -13,8 +13,9 @@ from commands.terminal.rows import warn
 
 
 def try_receivers(installation: Installation, receivers: Mapping[str, str]) -> None:
-    """Sends a test to the alert receivers. A failure is only a warning, since the node works and the watcher keeps
-    trying.
+    """Sends a test message to the alert receivers.
+
+    A failure causes only a warning, because the node works regardless, and the watcher retries its alerts.
     """
     stored = read_variables(installation.watch_variables, is_for_systemd=installation.is_system)
     variables = {

@@ -137,8 +137,8 @@ def _plan_client_folders(
 def _end_tokens(setup: NodeSetup, missing: list[str]) -> None:
     """Revokes all delegation tokens, by storing the built-in users' passwords again.
 
-    It does nothing while any controller is `missing`, because the old key could still create tokens until the last node
-    has restarted.
+    `missing` lists the controllers that do not respond to the new cluster key yet. If there are any, nothing is done,
+    because the old key can still create tokens until the last node has restarted.
     """
     if not missing:
         with setup.connect() as client:

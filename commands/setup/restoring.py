@@ -40,9 +40,9 @@ def choose_source(
     secret: GivenSecret | None,
     options: argparse.Namespace,
 ) -> ClusterKey:
-    """Returns the `newest` cluster key, changed to have the URL, credentials and secret of the backup to restore.
+    """Returns a copy of the cluster key `newest` with the URL, credentials and secret of the backup to restore.
 
-    If that is an earlier backup, it may have an older secret, or be unencrypted.
+    The user may restore a backup that the cluster used earlier. That backup may have an older secret, or none.
     """
     if not (newest.backup_url or options.backup):
         raise SetupError("the key names no backup. If the cluster got one later, add --backup URL")

@@ -70,8 +70,8 @@ def _read_pending_choice(installation: Installation) -> HistoryChoice | None:
 def _list_awaited(choice: HistoryChoice | None) -> list[str]:
     """Returns the address of the controller that this node must wait for after `keep-history`, if any.
 
-    After `keep-history`, the node needs the controller whose history was kept, not just any majority. That controller
-    may be missing from the cluster key, so its address is taken from `choice`.
+    `keep-history` chooses one controller's metadata log as the valid one. The node then needs that controller, and not
+    just any majority. The cluster key may lack that controller's address, so it is taken from `choice`.
     """
     if choice is None or CONTROLLER not in choice.awaited_addresses:
         return []

@@ -25,7 +25,7 @@ PROGRAM: Final = (sys.executable, "-P", str(ENTRY))
 NODE_UNIT: Final = "barnabas.service"
 WATCH_UNIT: Final = "barnabas-watch.service"
 STORE_PREFIXES: Final = {"s3": "AWS_", "gs": "GOOGLE_", "az": "AZURE_"}
-"""The prefix of the variables that hold the credentials of each kind of store."""
+"""For each URL scheme of an object store, the prefix of the environment variables that hold its credentials."""
 LOG_LINES: Final = 6
 LOG_TAIL_BYTES: Final = 16_384
 STOP_S: Final = 180.0
@@ -181,7 +181,7 @@ def run_as_service(installation: Installation, *words: str, variables: Mapping[s
 
 
 def run_tool(*words: str) -> str:
-    """Runs a program of the system, and returns its output. Raises SetupError."""
+    """Runs an external program such as `systemctl`, and returns its output. Raises SetupError if it fails."""
     path = f"{os.environ.get('PATH', os.defpath)}:/usr/sbin:/sbin"  # `su` keeps a PATH without them.
     done = subprocess.run(words, env={**os.environ, "PATH": path}, capture_output=True, errors="replace", check=False)
     if done.returncode:

@@ -1,4 +1,4 @@
-"""The text with which `init` and `join` end: the disk's sync time, the ports, the console and the watcher."""
+"""Builds the summary that `init` and `join` print at the end: fsync latency, ports, console and watcher."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ MEASURING_MAX_S: Final = 2.0
 
 
 def measure_sync_s(folder: Path) -> float:
-    """Returns the median time of a small append and its sync."""
+    """Measures the median time, in seconds, to append 4 KiB to a file in `folder` and sync it."""
     times: list[float] = []
     with tempfile.TemporaryFile(dir=folder, prefix=".") as file:
         while len(times) < SYNCS and sum(times) < MEASURING_MAX_S:

@@ -1,4 +1,7 @@
-"""Reads and edits a systemd unit as keys of the form `Section.Name`. A repeated key has one value in each line."""
+"""Reads and edits a systemd unit file as a mapping with keys such as `Service.ExecStart`.
+
+If the unit repeats a key, the values are joined with newlines.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +11,10 @@ from typing import Final, NamedTuple
 
 _COMMENT: Final = r"[ \t]*[#;].*\n"
 _LINE: Final = re.compile(rf"{_COMMENT}|(?:.*\\\r?\n(?:{_COMMENT})*)*.*\n")
-"""Matches one logical line of a unit: a comment, or a line with its continuations, between which comments may occur."""
+"""Matches one logical line of a systemd unit: a comment, or a line together with its backslash continuations.
+
+Comments between the continuation lines are part of the match.
+"""
 
 
 class _Line(NamedTuple):

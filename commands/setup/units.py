@@ -41,7 +41,10 @@ Distributions count their own users up from 100 and down from 999, so these are 
 
 
 def choose_user_id(installation: Installation, wanted: int | None) -> int | None:
-    """Returns the id that the service user has or will get; None with `--dir`."""
+    """Returns the Unix user id of the service user. If that user does not exist yet, chooses a free id for it.
+
+    `wanted` is preferred if it is free. Returns None for an installation with `--dir`, which has no service user.
+    """
     if not installation.is_system:
         return None
     if (user := installation.find_service_user()) is not None:

@@ -37,7 +37,7 @@ def generate_password() -> str:
 
 
 def list_users(client: Client) -> tuple[list[str], list[str]]:
-    """Returns the users of `barnabas client`, and those whose passwords were set by hand."""
+    """Returns two lists of users: those that `barnabas client` created, and those with a manually set password."""
     users = {name: each for name, each in sorted(describe_passwords(client).items()) if name not in BUILT_IN_USERS}
     generated = [name for name, each in users.items() if is_generated_password(each)]
     return generated, [name for name in users if name not in generated]
@@ -91,9 +91,7 @@ def can_log_in(address: Address, ca: str, user: str, password: str) -> bool:
 
 
 def wait_for_login(addresses: Iterable[Address], ca: str, user: str, password: str) -> None:
-    """Waits until the nodes at all `addresses` accept the user's password. A new one takes a moment to reach each
-    node.
-    """
+    """Waits until the nodes at all `addresses` accept the user's password, which takes a moment after a change."""
     pending = list(addresses)
 
     def find_obstacle() -> str | None:

@@ -1,5 +1,5 @@
 """Generates the certificates and passwords for docker-compose.secure.yml. Start with `main.py`.
 
-It runs as the service `certificates` at each `docker compose up`. It can use the volumes that release 0.4.0 filled with
-openssl, and that release can use the files written here.
+This code runs as the Compose service `certificates` at each `docker compose up`. Release 0.4.0 created the same files
+with openssl. Each release can use the files that the other has written.
 """

@@ -1,4 +1,4 @@
-"""Decides whether `init --adopt` can take a folder, and copy it."""
+"""Decides whether `init --adopt` may take over an existing node's data folder, and whether it can be copied."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from common.quantities import size_text
 
 
 class SourceCluster(NamedTuple):
-    """The cluster that the folder's metadata describes."""
+    """The cluster to which the data folder of `init --adopt` belongs, according to that folder's metadata log."""
 
     voters: Set[int]
     directory_counts: Mapping[int, int]

@@ -20,8 +20,9 @@ URL_KEY: Final = "barnabas.backup.url"
 
 
 class StoreState(NamedTuple):
-    """The result of checking a backup's store. An unreadable store gets the defaults, because an outage proves
-    nothing.
+    """What a backup's object store shows about whether that backup is still the current one.
+
+    An unreadable store gets the default values, because an outage does not prove that the backup is outdated.
     """
 
     has_other_secret: bool = False
@@ -34,8 +35,9 @@ class ReportedBackup(NamedTuple):
 
     url: str | None
     secret_id: str | None
-    """The id of the backup secret. Empty without encryption, and None if the node does not report it, as up to
-    0.6.0.
+    """The id of the node's backup secret, or an empty string if the backup is not encrypted.
+
+    None if the node does not report the id, which is the case for releases up to 0.6.0.
     """
 
     def matches(self, key: ClusterKey) -> bool:
@@ -67,7 +69,10 @@ def select_running(keys: Sequence[ClusterKey], running: Sequence[ReportedBackup]
 
 
 def choose_backup(keys: Sequence[ClusterKey], read_state: Callable[[ClusterKey], StoreState]) -> ClusterKey:
-    """Returns a key with the current backup and its newest credentials. In a tie, the first key wins."""
+    """Chooses the current backup among those that `keys` name, and returns a key with its newest credentials.
+
+    If several backups rank equally, the one that comes first in `keys` wins.
+    """
     candidates = []
     for backup in dict.fromkeys(each.backup for each in keys):
         same = [each for each in keys if each.backup == backup]

@@ -1,4 +1,4 @@
-"""Decides whether a cluster can grow, and which nodes get a vote."""
+"""Decides whether `cluster grow` may run, and which nodes it makes voters of the KRaft quorum."""
 
 from __future__ import annotations
 
@@ -131,8 +131,9 @@ def check_minimums(minimums: Mapping[str, Minimum], factors: Mapping[str, int]) 
 
 
 def check_space(moves: Moves, directories: Sequence[Directory]) -> None:
-    """Raises SetupError if a broker lacks the disk space for its new replicas. Brokers that do not report space
-    pass.
+    """Raises SetupError if a broker lacks the disk space for its new replicas.
+
+    Brokers that do not report their free space are not checked.
     """
     free: dict[int, int] = {}
     for directory in directories:
@@ -145,8 +146,9 @@ def check_space(moves: Moves, directories: Sequence[Directory]) -> None:
 
 
 def find_held_up(moves: Moves, minimums: Mapping[str, Minimum]) -> dict[str, int]:
-    """Returns the topics that would reject writes during the moves, each with the min.insync.replicas that avoids
-    this.
+    """Finds the topics whose min.insync.replicas is so high that they would reject writes during the reassignments.
+
+    The result maps each of these topics to the highest min.insync.replicas with which it keeps accepting writes.
     """
     held_up: dict[str, int] = {}
     for (topic, _), move in moves.items():

@@ -108,7 +108,10 @@ def check_same_node(old: NodeSpec, new: NodeSpec) -> None:
 
 
 def check_no_survivor(installation: Installation, state: HostState, formatted: Sequence[Path]) -> None:
-    """Raises SetupError if a restore would replace existing node data, other than that of an unfinished restore."""
+    """Raises SetupError if a restore would overwrite a node's existing data.
+
+    Data from an unfinished restore may be overwritten.
+    """
     if formatted and state is not HostState.RESTORING:
         raise SetupError(
             f"a node's data is in {', '.join(map(str, formatted))}, and may be newer than the backup. To restore "

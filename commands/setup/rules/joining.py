@@ -1,4 +1,4 @@
-"""Decides whether a node may join a running cluster, and whether it gets a vote."""
+"""Decides whether a node may join a running cluster, and whether it becomes a voter of the KRaft quorum."""
 
 from __future__ import annotations
 
@@ -69,10 +69,10 @@ def check_same_history(
 def check_remaining_disks(
     installation: Installation, node_id: int, folders: Sequence[Path], cluster: Membership
 ) -> None:
-    """Raises SetupError if a node that has lost its metadata has partitions in `folders`, but is unknown to the
-    cluster.
+    """Raises SetupError if the cluster does not know the node, although the node's disks still have partitions.
 
-    Such partitions are from before a restore of the cluster, or from before the node's removal.
+    This check is for a node that has lost its metadata. `folders` are its log directories with partitions. If the node
+    is unknown, these partitions date from before the cluster was restored, or before the node was removed.
     """
     if folders and node_id not in cluster.members:
         raise SetupError(
@@ -100,7 +100,7 @@ def check_settings_known(cluster: Membership, *, has_file: bool) -> None:
 
 
 def needs_controller(node_id: int, cluster: Membership) -> bool:
-    """Whether the node is a controller even without `--vote`."""
+    """Whether a joining node must get the controller role, even if the user did not pass `--vote`."""
     voters = cluster.votes.voters
     return node_id in voters or (node_id in VOTER_IDS and len(voters) < len(VOTER_IDS))
 

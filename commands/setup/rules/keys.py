@@ -1,7 +1,7 @@
 """Decides which cluster key a host uses.
 
-A replaced key may have leaked. So it is used again only if the owner restores a backup that was made before the key was
-replaced.
+A key that `replace-key` has replaced may have leaked. So the old key is used again only if the owner restores a backup
+from before the replacement.
 """
 
 from __future__ import annotations
@@ -71,9 +71,10 @@ def check_is_new(file: Path, key: ClusterKey) -> None:
 
 
 def check_can_create_key(state: HostState) -> None:
-    """Raises SetupError unless the host is fully set up, which creating a new cluster key requires.
+    """Raises SetupError unless the host is fully set up, and so may create a new cluster key.
 
-    The first node with the new key must be able to start, because the passwords have changed by then.
+    This host's node is the first to get the new key. It must be able to start, because the cluster's passwords have
+    already changed by then.
     """
     if state is not HostState.SET_UP:
         raise SetupError(
@@ -101,8 +102,9 @@ def check_all_can_encrypt(settings: Mapping[int, Mapping[str, str]]) -> None:
 def choose_restored_key(saved: ClusterKey, own: ClusterKey, backup_serial: int, unused: ClusterKey) -> ClusterKey:
     """Returns the cluster key for a restored cluster, which is normally the user's `saved` key.
 
-    If `saved` was replaced after it was saved, its CA may have leaked. The result then gets the CA of the host's `own`
-    key if that is recent enough, and otherwise the new CA in `unused`.
+    If the backup or the host's `own` key has a higher serial, `replace-key` has replaced `saved`, whose CA may have
+    leaked. The result then gets another CA: that of `own` if its serial is at least `backup_serial`, and otherwise the
+    newly generated CA in `unused`.
     """
     serial = max(backup_serial, own.serial)
     if serial <= saved.serial:

@@ -1,7 +1,7 @@
-"""Decides which keys of `--settings` may change the security that `init` and `join` generate.
+"""Decides which keys in the `--settings` file may change the security settings that `init` and `join` generate.
 
-If the file is the whole server.properties of a former node, its security settings are the old ones, which the command
-is about to replace. In any other file, they are the owner's deliberate choice for this node.
+The file may be the whole server.properties of a former node. Its security settings are then outdated, and the generated
+ones replace them. In any other file, security settings are the owner's deliberate choice, and apply.
 """
 
 from __future__ import annotations
@@ -73,6 +73,6 @@ def _is_protected(name: str) -> bool:
 
 
 def list_super_users(*layers: ClusterSettings) -> list[str]:
-    """Returns the super users of all these settings, each once."""
+    """Returns the principals in `super.users` of all the given settings, without duplicates."""
     names = (name for each in layers for name in authorizer.split_super_users(each.get(authorizer.SUPER_USERS) or ""))
     return list(dict.fromkeys(names))

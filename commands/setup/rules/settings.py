@@ -1,4 +1,4 @@
-"""Decides which of its cluster's settings go into a node's server.properties."""
+"""Decides which of the cluster's settings are copied into a node's server.properties."""
 
 from __future__ import annotations
 
@@ -21,7 +21,11 @@ _SECURITY_PREFIXES: Final = ("ssl.", "sasl.", "allow.everyone.", "java.security.
 def adapt_settings(
     reported: ClusterSettings, generated: Mapping[str, str], listeners: Collection[str]
 ) -> dict[str, str | None]:
-    """Adapts the settings that another node has `reported` to this node's `listeners` and `generated` defaults."""
+    """Returns the cluster settings that another node has `reported`, adapted for use on this node.
+
+    Settings for listeners that are not in `listeners` are dropped. `generated` has this node's default settings, which
+    replace outdated defaults and fill in most missing ones.
+    """
     settings = {
         name: value
         for name, value in select_cluster_settings(reported).items()
