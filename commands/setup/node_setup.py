@@ -77,7 +77,7 @@ class WantedFiles(NamedTuple):
         """
         wanted = self._replace(is_upgrade=True)
         config = load_config(installation) if installation.is_set_up else None
-        if config is None or config.gateway_rest_port < 0 or REST_HTTPS_KEY in config.original:
+        if config is None or config.gateway_rest_port < 0 or REST_HTTPS_KEY in {*config.original, *self.settings}:
             return wanted
         warn(
             "the REST proxy keeps taking passwords over plain HTTP, unless it has a key store of its own. Set "

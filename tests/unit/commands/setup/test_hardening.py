@@ -36,6 +36,13 @@ def test_only_a_proxy_from_before_the_upgrade_keeps_http(released, capsys, had_p
     assert [each.scheme for each in service_bindings(load_config(released)) if each.name == "rest"] == [scheme]
 
 
+def test_an_old_proxy_gets_https_if_the_command_asks_for_it(released, capsys):
+    add_settings(released, "gateway.rest.port=8082")
+    wanted = WantedFiles(settings={"gateway.rest.https.enable": "true"})
+    assert wanted.with_new_defaults(released).settings == wanted.settings
+    assert "plain HTTP" not in capsys.readouterr().err
+
+
 def test_unit_allows_the_configured_folders_and_ports(released, tmp_path, monkeypatch):
     def read_exceptions(*settings):
         add_settings(released, *settings)
