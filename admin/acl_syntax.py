@@ -109,9 +109,9 @@ def entries(wanted: AclSpec, permission: Permission, host: str) -> dict[Pattern,
 
 
 def _is_for_others(word: str, pattern: Pattern, wanted: AclSpec) -> bool:
-    """Whether the role `word` should be skipped for this resource, because the resource is meant for another role.
+    """Whether the role `word` (`produce` or `consume`) does not apply to this resource, because another role does.
 
-    In `produce,consume topic orders group readers`, the group belongs to `consume` alone.
+    For example, in `produce,consume topic orders group readers`, only `consume` applies to the group.
     """
     return (
         word in ROLES

@@ -24,7 +24,10 @@ CIDR_METADATA_VERSION: Final = 32
 """The metadata.version (4.4-IV1) from which the host of an ACL may be a CIDR range."""
 
 _USERS: Final = re.compile(r".*[,;]\s*User:.*|[^\s=,;]+([,;][^\s=,;]+)+", re.DOTALL | re.IGNORECASE)
-"""Matches a list of users. A name with a space after its comma is a single user, and so is a distinguished name."""
+"""Matches an ACL principal that mistakenly lists several users, such as `alice,bob`.
+
+It does not match `Doe, John` (a space after the comma) or a distinguished name, because each of these is a single user.
+"""
 _DISTINGUISHED: Final = re.compile(r"\s*[\w.]+\s*=")
 _AROUND_SIGNS: Final = re.compile(r"\s*=\s*|\s*,\s*(?=[\w.]+\s*=)")
 

@@ -16,7 +16,7 @@ from config.dead_letters import TOPIC_NAME
 
 TIMEOUT_S: Final = 3.0
 OWN_KEY: Final = "metrics.port"
-"""A setting that only Barnabas has, which tells it apart from Apache Kafka."""
+"""A setting that only Barnabas has. Its presence shows that a broker is Barnabas and not Apache Kafka."""
 
 
 def find_ineffective_changes(

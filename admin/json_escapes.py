@@ -19,7 +19,9 @@ _SHORT_ESCAPES: Final = dict(zip('"\\/\b\f\n\r\t', '"\\/bfnrt', strict=True))
 
 
 def readable_json(data: bytes, depth: int = DEPTH_MAX) -> bytes:
-    """Returns JSON, or the beginning of it, without needless escapes. Other data stays as it is.
+    """Replaces unnecessary escapes in JSON with the characters that they stand for.
+
+    The JSON may be truncated. Data that is not JSON is returned unchanged.
 
     Quotes, backslashes and invisible characters stay escaped, so the result is still JSON.
     """

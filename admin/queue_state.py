@@ -126,7 +126,7 @@ def _reported_ranges(
 def _unread_ranges(
     lag: PartitionLag, start: int, young: Mapping[TopicPartition, int], deliveries: int | None
 ) -> list[_Range]:
-    """Splits the unread records from `start` on into two ranges: those that are ready, and those still delayed."""
+    """Splits a share group's unread records from `start` on into a ready range and a still delayed range."""
     end = max(start, lag.end or 0)
     middle = min(max(start, young.get(lag.partition, end)), end)
     return [

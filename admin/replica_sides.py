@@ -78,7 +78,10 @@ def describe_brokers(ids: Sequence[int]) -> str:
 
 
 def find_side(reports: Sequence[ReplicaDifference], chosen: int) -> set[int]:
-    """Returns the brokers whose replica is reported as equal to that of `chosen`, and never as different."""
+    """Returns the brokers whose replica has the same records as the one on broker `chosen`.
+
+    A broker is included if some report says that its replica is equal, and no report says that it differs.
+    """
     equal, different = set[int](), set[int]()
     for side in (side for report in reports for side in report.sides):
         (equal if chosen in side else different).update(side)

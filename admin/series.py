@@ -21,7 +21,10 @@ from protocol.extensions.series_call import MINUTES, NodeValues, ReadSeries, Ser
 REGISTRATION_MS_MAX: Final = 30_000
 """The longest time that normally passes between a new broker's registration and the start of its recording."""
 DURATION_S_MIN: Final = 0.1
-"""The minimum duration used when computing a rate, since a broker's first point may cover almost no time."""
+"""The smallest duration by which a count is divided to get a rate.
+
+A broker's first data point may cover almost no time, which would give an absurd rate.
+"""
 
 
 class Value(NamedTuple):
@@ -77,7 +80,7 @@ class ClusterSeries:
                     points[point.number][broker] = point
         recorded_samples = max(each.recorded_samples for each in self.replies.values())
         self.first_start_ms = None if recorded_samples > call.count * call.resolution else self._find_first_start()
-        """The time at which the first broker started and recording began.
+        """When the cluster began to record time series, at the first start of a broker.
 
         None if that was before the requested range.
         """

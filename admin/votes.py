@@ -48,7 +48,10 @@ class VoterStatus(NamedTuple):
         return sorted(each for each in self.observers if each.id in self.silent)
 
     def controller(self, seat: VoterKey) -> Controller:
-        """Returns a `Controller` for `seat`, with the endpoints of the current voter that has the same node id."""
+        """Returns a `Controller` with the node id and directory id in `seat`.
+
+        Its endpoints are copied from the current voter with the same node id.
+        """
         return Controller(*seat, self.endpoints.get(seat.id, {}))
 
     def check_can_add(self, new: VoterKey) -> None:

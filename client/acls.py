@@ -85,7 +85,10 @@ def create_all_acls(client: Client, acls: Mapping[Pattern, Iterable[Entry]]) -> 
 
 
 def delete_acls(client: Client, pattern: Pattern, entries: Iterable[Entry]) -> None:
-    """Deletes these ACL entries from a resource pattern, or all of its entries if none is given."""
+    """Deletes the given ACL entries from a resource pattern.
+
+    If `entries` is empty, all of the pattern's entries are deleted.
+    """
     filters = [_filter(pattern, entry) for entry in entries] or [_filter(pattern, None)]
 
     def attempt() -> None:

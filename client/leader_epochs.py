@@ -31,8 +31,11 @@ class LeaderEpochs:
         return NO_EPOCH if known is None else known[1]
 
     def update_leader(self, partition: TopicPartition, topic_id: Uuid, epoch: int) -> bool:
-        """Records a partition's leader epoch from a Metadata response. Returns False, and ignores the epoch, if a newer
-        one is already known. If the topic id has changed, the topic was recreated, and its old epochs are forgotten."""
+        """Stores a partition's leader epoch from a Metadata response.
+
+        If a newer epoch is already known, it ignores this one and returns False. If the topic id has changed, the topic
+        was recreated, and its old epochs are forgotten.
+        """
         known_id, known_epoch = self._leaders.get(partition, (topic_id, NO_EPOCH))
         if known_id != topic_id:
             self.seek(partition, NO_EPOCH)

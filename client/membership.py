@@ -81,8 +81,10 @@ class Membership:
         return [each.member_metadata for each in found.members if each.group_instance_id != own_id]
 
     def join(self, protocols: Mapping[str, bytes] | None = None) -> dict[str, bytes]:
-        """Sends JoinGroup. Returns the metadata of all members by id if this member has to compute the assignment, and
-        otherwise an empty dict.
+        """Sends JoinGroup.
+
+        If this member becomes the group's leader and has to compute the assignment, it returns the metadata of all
+        members, by member id. Otherwise it returns an empty dict.
 
         `protocols` maps protocol names to metadata. If given, it is offered instead of the protocol in the join
         options.

@@ -64,9 +64,12 @@ def leaders(client: Client, topics: Collection[str], operation: str = "describe"
 def list_offsets(
     client: Client, wanted: Mapping[TopicPartition, int], *, isolation: int = 0
 ) -> dict[TopicPartition, Offset]:
-    """Returns the offset at a time in milliseconds, or at a special timestamp, for each partition that has a leader.
+    """Looks up an offset in each partition.
 
-    With READ_COMMITTED a log ends at its last stable offset."""
+    `wanted` maps partitions to a time in milliseconds, or to a special timestamp such as LATEST.
+
+    Partitions without a leader are left out. With READ_COMMITTED, a log ends at its last stable offset.
+    """
 
     def attempt() -> dict[TopicPartition, Offset]:
         by_leader: dict[int, dict[TopicPartition, int]] = {}
@@ -95,8 +98,10 @@ def offsets_at(client: Client, partitions: Collection[TopicPartition], place: in
 def offsets_since(
     client: Client, partitions: Collection[TopicPartition], timestamp_ms: int, *, isolation: int = 0
 ) -> tuple[Offsets, list[TopicPartition]]:
-    """Returns each partition's first offset at or after a time. Partitions without such a record get their end offset,
-    and are also returned separately."""
+    """Returns each partition's first offset at or after a time, and the partitions that have no such record.
+
+    For those partitions, the offset is the end of the log.
+    """
     offsets = offsets_at(client, partitions, timestamp_ms, isolation=isolation)
     late = [partition for partition, offset in offsets.items() if offset == UNKNOWN]
     return offsets | offsets_at(client, late, LATEST, isolation=isolation), late

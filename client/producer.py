@@ -27,9 +27,9 @@ from protocol.records.record import Header, increment_sequence
 
 BATCH_BYTES: Final = 256 << 10
 AT_ONCE_BYTES: Final = 8 << 10
-"""The most record bytes that `begin` sends without blocking.
+"""The most record bytes that `Producer.begin` accepts.
 
-A request of this size fits into an empty socket buffer.
+A request of this size fits into an empty socket buffer, so sending it does not block.
 """
 AT_ONCE_S: Final = 0.05
 RECORD_OVERHEAD_BYTES: Final = 16

@@ -36,7 +36,10 @@ RESPONSE_TIMEOUT_S: Final = 30.0
 PAUSE_S: Final = 0.2
 """The retry backoff."""
 MISSING_S: Final = 5.0
-"""How long a topic must stay unknown before it counts as missing. A new one may briefly be unknown to some brokers."""
+"""How long a topic must stay unknown before the reader reports it as missing.
+
+A new topic may briefly be unknown to some brokers.
+"""
 WAITING_S: Final = 2.0
 """How long a broker may return empty fetches, although it has records, before the reader reports the wait."""
 FOLLOWER_S: Final = 300.0
@@ -198,7 +201,10 @@ class Reader:
     # Brokers.
 
     def _find_brokers(self) -> list[Fetched]:
-        """Finds the leaders of partitions that have none yet. Returns non-retriable errors."""
+        """Looks up the leader of each partition whose leader is not known yet.
+
+        Returns a `Fetched` with the error for each partition that has failed permanently.
+        """
         self._forget_followers([each for each, until in self._followed.items() if until <= self._clock()])
         unknown = {each.topic for each in self._positions if each not in self._brokers}
         if not unknown or self._clock() < self._looks_next:
@@ -226,7 +232,10 @@ class Reader:
         return failed
 
     def _settle(self, topic: str, error_code: int, leaders: Mapping[int, int]) -> list[Fetched]:
-        """Records the leaders of a topic's partitions. Returns non-retriable errors."""
+        """Stores the leaders of a topic's partitions.
+
+        Returns a `Fetched` with the error for each partition that has failed permanently.
+        """
         wanted = [each for each in self._positions if each.topic == topic and each not in self._brokers]
         if error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
             if self._clock() - self._missing.setdefault(topic, self._clock()) < MISSING_S:

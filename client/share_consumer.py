@@ -43,7 +43,7 @@ Short errors are normal for a cluster's first share group, which has to wait unt
 _RECORD_LIMIT: Final = 1
 _OPEN: Final = 0
 _CLOSE: Final = -1
-"""The epoch with which a member leaves its group, or closes a share session."""
+"""The special epoch that a member sends to leave its group, or to close a share session."""
 _BEGIN_AGAIN: Final = (
     *(ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.UNKNOWN_TOPIC_ID),
     *(ErrorCode.SHARE_SESSION_NOT_FOUND, ErrorCode.INVALID_SHARE_SESSION_EPOCH, ErrorCode.SHARE_SESSION_LIMIT_REACHED),
@@ -244,7 +244,7 @@ class ShareConsumer:
         return found
 
     def _ask(self, broker: int, request: ShareFetchRequest | ShareAcknowledgeRequest, response_type: type[R]) -> R:
-        """Sends a request in the broker's session. A failure ends the session."""
+        """Sends a request in this member's share session with `broker`. If the request fails, the session ends."""
         session = self._sessions.pop(broker, None)
         if session is None:
             raise RefusedError(ErrorCode.SHARE_SESSION_NOT_FOUND)

@@ -68,8 +68,11 @@ def _tasks(found: StreamsGroupDescribeResponse.Assignment) -> Tasks:
 def _partitions(
     tasks: Iterable[Task], inputs: Mapping[str, Sequence[str]], counts: Mapping[str, int]
 ) -> list[TopicPartition]:
-    """Returns the partitions that these Streams tasks read. A task with partition number N reads partition N of each
-    input topic of its subtopology, if the topic has that many partitions."""
+    """Returns the partitions that these Streams tasks read.
+
+    A task with partition number N reads partition N of each input topic of its subtopology. Topics with too few
+    partitions are skipped.
+    """
     return [
         TopicPartition(topic, task.partition)
         for task in tasks

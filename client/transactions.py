@@ -202,8 +202,10 @@ def find_hanging(client: Client, topics: Collection[str], before_ms: int) -> lis
 
 
 def hanging(candidates: Sequence[OpenTransaction], known: Mapping[int, Transaction]) -> list[OpenTransaction]:
-    """Returns the open transactions whose coordinator does not list their partition. `known` has the coordinators'
-    descriptions by producer id."""
+    """Returns the `candidates` that hang, because their coordinator does not list their partition.
+
+    `known` has the coordinators' descriptions of the transactions, by producer id.
+    """
 
     def is_awaited(each: OpenTransaction) -> bool:
         found = known.get(each.producer_id)

@@ -123,7 +123,7 @@ class Outgoing:
         return None if self._login is None else self._login.client(host)
 
     async def sasl_beside(self, host: str) -> SaslClient | None:
-        """Returns a new SASL exchange for the host, or None without SASL.
+        """Returns the client side of a new SASL exchange with the host, or None if the protocol has no SASL.
 
         Unlike `sasl`, this runs any blocking work on a thread.
         """

@@ -21,7 +21,7 @@ _ENTRY: Final = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----(.*?)-----END \1-----",
 def entries(text: str, kind: str) -> list[str]:
     """Returns the PEM entries in the text whose label ends in `kind`.
 
-    For example, PRIVATE KEY also matches RSA PRIVATE KEY.
+    For example, the kind `PRIVATE KEY` also finds an entry with the label `RSA PRIVATE KEY`.
     """
     return [_format_entry(name, body) for name, body in _ENTRY.findall(text) if name.endswith(kind)]
 

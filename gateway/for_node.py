@@ -65,7 +65,10 @@ class LaunchSpec(msgspec.Struct):
     advertised: list[tuple[str, int]] = []
     """The address that the node advertises for the listener which `client` uses."""
     client_addresses: list[tuple[str, int]] = []
-    """The advertised addresses of all listeners with the same security protocol as `client`, preferred first."""
+    """The advertised addresses of the node's listeners that use the same security protocol as the `client` properties.
+
+    The preferred address comes first.
+    """
     is_generated: bool = False
     """Whether `barnabas init` or `join` has set up the node."""
 

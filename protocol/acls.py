@@ -60,7 +60,7 @@ class Permission(IntEnum):
 CLUSTER_NAME: Final = "kafka-cluster"
 """The name of the one resource of type CLUSTER."""
 WILDCARD: Final = "*"
-"""The ACL wildcard: it matches all resources as the name of a literal pattern, and all hosts as a host."""
+"""The ACL wildcard. As the name of a literal pattern, it matches all resources. As a host, it matches all hosts."""
 ANONYMOUS: Final = "User:ANONYMOUS"
 """The principal of an unauthenticated client."""
 EVERYONE: Final = "User:*"

@@ -110,13 +110,16 @@ STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE: Final = 93
 UNREGISTER_CONTROLLER: Final = 94
 
 BARNABAS_BACKUP: Final = 32000
-"""The key of Barnabas's only private API (extensions/backup_api.py).
+"""The API key of Barnabas's only private API (extensions/backup_api.py).
 
-It is far above Kafka's keys, to avoid collisions.
+It is far above Kafka's API keys, to avoid collisions.
 """
 PRIVATE_CLIENT_ID: Final = "__barnabas_private"
-"""The client id for which a broker always lists Barnabas's private API in its ApiVersions response. Brokers of release
-0.5 and of Apache Kafka do not list it."""
+"""The client id that a client uses to call Barnabas's private API.
+
+For this id, a broker always lists that API in its ApiVersions response. Brokers of release 0.5 and of Apache Kafka do
+not.
+"""
 SERIES_CLIENT_ID: Final = "barnabas-series"
 """The client id that a client uses to read a broker's time series.
 
@@ -138,7 +141,8 @@ For this id, a broker with a configured backup lists Barnabas's private API in i
 PRODUCE_LOWEST_ADVERTISED_VERSION: Final = 0
 """The minimum Produce version that ApiVersions advertises, although the real minimum is 3.
 
-Kafka does the same, because librdkafka otherwise concludes that the broker lacks some compression codecs (KAFKA-18659).
+Kafka does the same. Without version 0, librdkafka concludes that the broker lacks some compression codecs
+(KAFKA-18659).
 """
 
 

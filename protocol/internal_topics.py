@@ -15,9 +15,10 @@ REPLAYS_TOPIC: Final = "_barnabas_replays"
 REGISTRY_GROUP_ID: Final = "schema-registry"
 SCHEMAS_TOPIC: Final = "_schemas"
 SCHEMAS_PRODUCER_ID: Final = 1 << 62
-"""The producer id that all schema registries share, so that they can use its sequence numbers for conditional writes.
+"""The producer id that all schema registries share.
 
-It is far above the ids that clusters assign, which count up from 0.
+With one id, the broker's check of sequence numbers rejects a registry's write if another registry has written first.
+The id is far above those that clusters assign, which count up from 0.
 """
 
 
@@ -66,8 +67,8 @@ count. Apache Kafka does not prevent such a change.
 
 
 def is_hidden_from(pattern: str, topic: str) -> bool:
-    """Whether a name pattern skips this topic.
+    """Whether a pattern such as `*` must skip this topic, because the topic is internal.
 
-    An internal topic is skipped unless the pattern begins with the topic's leading underscores.
+    A pattern matches an internal topic only if it begins with the topic's leading underscores, as `__*` does.
     """
     return topic in INTERNAL_TOPICS and not pattern.startswith(topic[: len(topic) - len(topic.lstrip("_"))])

@@ -16,7 +16,7 @@ from raft.voters import Node
 
 INFINITY = float("inf")
 REFUSALS_MIN = 5
-"""The number of consecutive rejections by a peer after which the retry backoff starts to grow."""
+"""How many requests in a row a peer must reject before the retry backoff starts to grow."""
 BACKOFF_MAX_MS = 1000
 
 

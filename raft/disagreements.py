@@ -31,7 +31,7 @@ _SAME_VOTERS = (
 
 
 def on_refusal(quorum: Quorum, node: Node, code: int) -> bool:
-    """Reports an error response that this node cannot resolve. Returns False, so that the caller backs off."""
+    """Logs an error response that only the operator can fix. Returns False, so that the caller backs off."""
     error = error_code(code)
     config = quorum.config
     if error == ErrorCode.NONE:
@@ -100,7 +100,7 @@ def on_misdirected(quorum: Quorum, sender_id: int, meant: ReplicaKey) -> None:
 
 
 def on_candidate(quorum: Quorum, candidate: ReplicaKey) -> None:
-    """Reports a node that requests votes although it is not in this node's voter set."""
+    """Logs that a node is requesting votes although it is not in this node's voter set."""
     voters = quorum.membership.voters
     if len(voters) == 0 or voters.is_voter(candidate):
         return

@@ -36,7 +36,10 @@ logger = logging.getLogger(__name__)
 
 
 def request_votes(quorum: Quorum, nominee: Nominee) -> float:
-    """Sends Vote to the voters that have not responded, while the election can still be won. Returns when to retry."""
+    """Sends a Vote request to each voter that has not responded yet, as long as the election can still be won.
+
+    Returns when to retry.
+    """
     if nominee.election.is_rejected:
         return INFINITY
     pre_vote = isinstance(nominee, Prospective)

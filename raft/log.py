@@ -144,8 +144,10 @@ class LogOutline:
         return Validation(ValidationKind.VALID, OffsetAndEpoch(offset, epoch))
 
     def truncation_offset(self, divergence: OffsetAndEpoch) -> int:
-        """Returns the offset to truncate to after the leader reported that the logs diverge at or before
-        `divergence`."""
+        """Returns the offset to which this follower must truncate its log.
+
+        `divergence` is from the leader's fetch response: the two logs differ from there on, or from an earlier offset.
+        """
         if divergence.epoch == 0:
             return min(divergence.offset, self.end_offset)
         local = self.end_offset_for_epoch(divergence.epoch)

@@ -125,7 +125,7 @@ def _check_change(quorum: Quorum, request: AddRaftVoterRequest | RemoveRaftVoter
 
 
 def _blocker(quorum: Quorum, leader: Leader) -> str | None:
-    """Returns the reason why the voter set cannot be changed now, or None if it can."""
+    """Returns why the voter set cannot be changed now, or None if a change may start."""
     if leader.pending_add is not None or leader.pending_remove is not None:
         return "the leader is still busy with an earlier change of the voters"
     if leader.high_watermark is None:

@@ -66,7 +66,10 @@ class LogSyncer:
                 handle.cancel()
 
     def request(self, synced_offset: int) -> None:
-        """Schedules a sync: immediately if a request waits for unsynced records, otherwise within a few seconds."""
+        """Schedules a sync of the metadata log.
+
+        It starts immediately if a request is waiting for unsynced records, and otherwise within a few seconds.
+        """
         if self.awaited_offset > synced_offset:
             self._request_now()
         elif self._idle_sync is None:

@@ -226,7 +226,7 @@ class LogHistory(Generic[T]):
         return self._values[index - 1] if index else None
 
     def since(self, offset: int) -> list[T]:
-        """Returns the value that was in force at `offset`, and all that were set after it."""
+        """Returns the value that was in force at `offset`, followed by all values that were set later."""
         return self._values[max(0, bisect_right(self._offsets, offset) - 1) :]
 
     def truncate_new(self, end_offset: int) -> None:

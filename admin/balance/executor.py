@@ -41,7 +41,8 @@ DELETION_S: Final = 120.0
 _CANNOT_RELOCATE: Final = (ErrorCode.INVALID_TOPIC_EXCEPTION, ErrorCode.POLICY_VIOLATION)
 """The errors with which a broker refuses to move a replica between its log directories.
 
-Either the topic's name is too long for the temporary directory of the copy, or the broker cannot move this kind of log.
+INVALID_TOPIC_EXCEPTION means that the topic's name is too long for the copy's temporary directory. POLICY_VIOLATION
+means that the broker cannot move this kind of log.
 """
 
 
@@ -99,10 +100,10 @@ class Executor:
         return found._replace(layout=Layout(found.layout.brokers, partitions))
 
     def remove_throttles(self, topics: Collection[str] | None = None) -> None:
-        """Removes the throttles that no running move needs, including the ones of an earlier run.
+        """Removes the throttles that no running move needs, including those left by an earlier run of the command.
 
-        A broker that is down keeps its throttle rates until a later run. That is harmless, because a rate applies only
-        to replicas in a topic's throttled replica lists, which are removed.
+        A broker that is down keeps its throttle rates until a later run. That is harmless: a rate applies only to the
+        replicas that a topic lists as throttled, and these lists are removed.
         """
         client = self._client
         retry(client, lambda: throttle.end(client, reassignments(client), {}, topics))

@@ -79,7 +79,10 @@ class _Search:
         """
         self._replicas, self._counts, self._totals, self._is_allowed = replicas, counts, totals, is_allowed
         self._shared: defaultdict[int, defaultdict[int, dict[int, None]]] = defaultdict(lambda: defaultdict(dict))
-        """The partitions that two brokers share, indexed by leader and then by follower."""
+        """The partitions that two brokers share.
+
+        `_shared[a][b]` has those with preferred leader `a` and follower `b`.
+        """
         for partition in partitions:
             self._index(partition)
 

@@ -219,10 +219,10 @@ class _Planner:
         ).run()
 
     def _free_weights(self) -> list[float]:
-        """Returns each broker's free bytes, counting replicas of negligible size as free space.
+        """Returns each broker's free bytes, plus the bytes of its very small replicas.
 
-        The used bytes ignore those replicas too. So free plus used bytes stays constant, and each broker has the same
-        target size before and after a plan.
+        The planner also leaves these replicas out of a broker's used bytes. So free plus used bytes stays constant when
+        they move, and each broker has the same target size before and after a plan.
         """
         free = {broker: sum(paths.values()) for broker, paths in self._free.items()}
         for partition, weight in enumerate(self._weights):

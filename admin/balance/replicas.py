@@ -202,7 +202,7 @@ class ReplicaBalancer:
         return counts[source] > counts[target]
 
     def _allowed_bytes(self, source: int, target: int) -> int:
-        """Returns the most bytes that can move from `source` to `target` without worsening their size balance."""
+        """Returns how many bytes can move between two brokers or directories without making them less balanced."""
         of_source, of_target = self._excess[source], self._excess[target]
         return max(0, of_source - of_target, min(of_source + self._band, self._band - of_target))
 

@@ -39,10 +39,10 @@ from protocol.throttled_replicas import (
 )
 
 Copies = Mapping[TopicPartition, tuple[Collection[int], Collection[int]]]
-"""The source brokers and the target brokers of each partition."""
+"""The copies that a reassignment makes: for each partition, (brokers that send data, brokers that receive it)."""
 
 PROPAGATION_S: Final = 1.0
-"""The time after which every broker knows that the controller has removed a throttle."""
+"""How long to wait until all brokers have learned that the controller has removed a throttle."""
 _OF_TOPIC: Final = 1
 _OF_BROKER: Final = 2
 """The DescribeConfigs `config_source` of a value that was set for one specific broker."""
@@ -251,7 +251,7 @@ def _unneeded_throttles(
 
 
 def why_left(broker: int) -> str:
-    """Returns the message about a broker that keeps its throttle."""
+    """Returns the message for the user that a broker's throttle could not be removed, because the broker is down."""
     unset = command("config", "unset", "broker", str(broker), *RATES)
     return f"it is offline, and keeps its throttle. Remove that once it is back: {unset}"
 

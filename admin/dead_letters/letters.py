@@ -1,11 +1,12 @@
 """Reads the dead letters of a share group, and keeps track of the ones that were replayed.
 
-That progress is stored in a compacted topic, because committed offsets expire and cannot describe a range of time. Each
-record there has a group and a partition of a dead letter topic as its key, and a `_Progress` as its value.
+The replay progress is stored in a compacted topic. Committed offsets would not do, because they expire and cannot
+describe a range of time. The key of a progress record is a group and a partition of a dead letter topic, and its value
+is a `_Progress`.
 
-Each group has its own progress topic. The topic's name begins with the group's name, so an application's prefix ACL
-covers only its own. Release 0.4.0 used one shared progress topic instead, and some users have ACLs only for that. So
-the code reads and writes whichever of the two topics the user may access.
+Each group has its own progress topic, whose name begins with the group's name. So a prefix ACL can give an application
+access to its own progress topic and to no other. Release 0.4.0 used one shared progress topic instead, and some users
+have ACLs only for that one. The code therefore reads and writes whichever of the two topics the user may access.
 """
 
 from __future__ import annotations
@@ -141,7 +142,8 @@ class DeadLetterQueue:
         self.offsets = log_ranges(client, name)
         """The offset range of each partition of the dead letter topic, as of when this object was created.
 
-        A replayed record that fails again lands after this range, so the same run does not replay it twice.
+        If a replayed record fails again, its new dead letter lies after this range. So one run never replays a record
+        twice.
         """
         if not self.offsets:
             raise ClientError(f"The dead letter topic {name} of group {group} does not exist")
@@ -189,7 +191,10 @@ class DeadLetterQueue:
         return f"{self._topic_id}:{partition.partition}:{self.group}".encode("utf-8", "surrogateescape")
 
     def _use_progress_topics(self, use: Callable[[str], None]) -> None:
-        """Calls `use` for each progress topic that the user may access. Raises RefusedError if all deny access."""
+        """Calls `use` with the name of each replay progress topic that the user may access.
+
+        Raises RefusedError if the user may access none of them.
+        """
         for topic in list(self._progress_topics):
             try:
                 use(topic)

@@ -45,7 +45,7 @@ class ReplayResult(NamedTuple):
     letter: DeadLetter
     origin: Origin | None
     error: str | None = None
-    """The reason why nothing was sent."""
+    """If the dead letter was not replayed because of an error, the reason."""
 
 
 class TimeRange(NamedTuple):

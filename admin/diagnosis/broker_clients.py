@@ -86,8 +86,11 @@ class BrokerClients:
     def ask_each(
         self, part: str, ask: Callable[[Client, Broker], T], brokers: Sequence[Broker] | None = None
     ) -> dict[int, T]:
-        """Calls `ask` on a thread for each reachable broker, or each of `brokers`. Returns the results by broker, in
-        the order of the brokers, and records the errors in the snapshot."""
+        """Calls `ask` concurrently for each of `brokers`, or by default for each reachable broker.
+
+        Returns the results by broker id, in the order of the brokers. Errors are recorded in the snapshot, under the
+        name `part`.
+        """
         brokers = reachable(self._snapshot) if brokers is None else brokers
         calls = [self._pool.submit(self._ask, ask, self._client_of(each), each) for each in brokers]
         results: dict[int, T] = {}
@@ -107,7 +110,10 @@ class BrokerClients:
         return results
 
     def ask_any(self, ask: Callable[[Client], T]) -> T:
-        """Calls `ask` with the client of a responding broker, and after a timeout with another. Raises ClientError."""
+        """Calls `ask` with the client of any responding broker.
+
+        If that times out, it tries another broker. Raises ClientError.
+        """
         responding = [self._client_of(each) for each in self.responding]
         if self._timed_out and responding and self._preferred not in responding:
             self._preferred = responding[0]

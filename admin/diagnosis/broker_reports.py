@@ -48,9 +48,10 @@ class _AnyBacklog(msgspec.Struct):
 
 
 def ask_statuses(client: Client, broker: Broker) -> None:
-    """Fetches the broker statuses that DescribeConfigs returns only on request, and stores them in `broker`.
+    """Fetches a broker's status entries, and stores them in `broker`.
 
-    A broker leaves out the keys that it does not know.
+    DescribeConfigs returns these entries only if the request names their keys. A broker leaves out the keys that it
+    does not know.
     """
     wanted = [each for each in STATUSES if each.is_for_doctor]
     named = [each for each in wanted if each.selection is Selection.NAMED]

@@ -49,13 +49,16 @@ class Finding(NamedTuple):
     user: str | None = None
     """The user whose requests are refused."""
     nodes: tuple[int, ...] = ()
-    """The nodes whose failure would explain this finding. `problems.py` combines findings with the same cause."""
+    """The nodes whose failure would explain this finding.
+
+    `problems.py` uses them to combine findings with the same cause.
+    """
     last_resort: str = ""
     """The part of the remedy that applies if `nodes` never come back."""
 
     @property
     def key(self) -> FindingKey:
-        """Identifies a problem from one check to the next."""
+        """A key that stays the same while the problem lasts, so that `doctor --watch` can recognize it again."""
         return self.tracked_as or self.kind, self.subject, self.group
 
     @property

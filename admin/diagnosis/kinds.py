@@ -43,7 +43,7 @@ class Urgency(Enum):
     SENT_NOTE = "note, sent"
     """A note that `doctor --watch` sends as an alert.
 
-    It is not a warning, because that would change the exit code of plain `doctor`, on which scripts rely.
+    Making it a warning would change the exit code of plain `doctor`, on which scripts rely.
     """
     NOTE_SENT_AFTER_INIT = "note, sent after `init`"
     """A note that `doctor --watch` sends as an alert only if the finding's `topic` is set.
@@ -76,7 +76,7 @@ class Kind(str):
     """The description for the reference, in Markdown with links relative to docs/reference/."""
     impact: Impact
     headline: str
-    """The cause as it appears in the title of a watcher's message.
+    """A short phrase for the problem's cause, used in the title of a `doctor --watch` message.
 
     It never includes names that applications choose, such as topics or groups. It may use the placeholder `{host}` if
     the finding's subject has the form ID, ID:ANYTHING or HOST:PORT.

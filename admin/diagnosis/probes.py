@@ -72,7 +72,7 @@ def probe(address: Address, settings: Settings, kept: dict[Address, Connection] 
 
 
 class _Attempt(NamedTuple):
-    """How far a connection attempt got. No error means that it received a response."""
+    """How far a connection attempt got. If it has no error, the attempt received a response."""
 
     agreed: bool = False
     """Whether ApiVersions and, if configured, authentication succeeded."""

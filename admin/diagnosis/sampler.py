@@ -136,7 +136,10 @@ class ClusterSampler:
         )
 
     def _read_positions(self, ends: Mapping[TopicPartition, int], silent: dict[int, str]) -> None:
-        """Reads the offsets of the next batch of groups."""
+        """Reads the committed offsets of the next batch of groups.
+
+        In a cluster with many groups, each sample covers only one batch.
+        """
         names = sorted(self._groups)
         start = self._turn if self._turn < len(names) else 0
         portion = names[start : start + GROUPS_AT_ONCE]

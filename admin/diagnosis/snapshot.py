@@ -116,7 +116,10 @@ class AccessProbe(Struct):
     outcome: AccessOutcome
     error: str = ""
     is_conclusive: bool = True
-    """Whether a failure is a real problem. False if the address may not be meant to work from this machine."""
+    """Whether a failed probe proves that there is a problem.
+
+    False if the address may be intentionally unreachable from this machine.
+    """
 
     @property
     def has_failed(self) -> bool:
@@ -208,7 +211,7 @@ class Broker(Struct):
     open_access: list[OpenAccess] = []
     """The ways in which the broker's settings give everyone access.
 
-    Like `client_listener` and `registry`, this is checked only in a cluster from `barnabas init`.
+    This field, `client_listener` and `registry` are filled only in a cluster from `barnabas init`.
     """
     supported: dict[str, int] = {}
     """The highest level of each feature that the broker supports."""
@@ -333,9 +336,12 @@ class OpenTransaction(Struct):
     started_ms: int = -1
     timeout_ms: int = -1
     is_part: bool = False
-    """Whether the coordinator lists this partition in the transaction, and so will write its marker."""
+    """Whether the coordinator lists this partition as part of the transaction.
+
+    Only then will it write the commit or abort marker here.
+    """
     is_confirmed: bool = False
-    """Whether the transaction was still open after the coordinator responded."""
+    """Whether a second check found the transaction still open, after its coordinator had been queried."""
 
 
 class Group(Struct):

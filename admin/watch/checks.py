@@ -18,7 +18,7 @@ from admin.watch.effects import Situation, assess
 class Check(NamedTuple):
     problems: list[Finding]
     gaps: frozenset[str] | None = frozenset()
-    """The brokers and parts that could not be checked; None stands for the whole cluster."""
+    """The brokers and the parts of the snapshot that could not be checked. None means that nothing could be checked."""
     undecided: frozenset[FindingKey] = frozenset()
     """The problems that can be neither confirmed nor ruled out yet, because a node has too little data so far."""
     situation: Situation = Situation()

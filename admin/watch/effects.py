@@ -32,9 +32,9 @@ class Situation(NamedTuple):
     """
 
     def summarize(self, findings: Sequence[Finding]) -> str:
-        """Returns a headline for sorted findings: their causes and the effect on applications.
+        """Returns a headline that names the causes of the findings, and their effect on applications.
 
-        Only the first cause on each machine is named.
+        `findings` must be sorted. For each machine, only the first cause is named.
         """
         has_faulty_node = any(each.kind.is_of_node for each in findings)
         headlines: dict[int | str, str] = {}

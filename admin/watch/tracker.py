@@ -69,9 +69,9 @@ class ProblemTracker:
 
     @property
     def is_healthy(self) -> bool:
-        """Whether all tracked problems were absent in the last check.
+        """Whether the last check found all tracked problems to be gone.
 
-        A problem that could not be checked is not absent.
+        A problem that could not be checked does not count as gone.
         """
         return all(each.absent_since_s is not None for each in self._problems.values())
 
@@ -136,7 +136,10 @@ class ProblemTracker:
         self._checked_s = now_s
 
     def _remove_ended(self, now_s: float) -> list[_Problem]:
-        """Forgets the problems that have been absent long enough, and returns those of them that had been reported."""
+        """Removes the problems that have been absent long enough to count as resolved.
+
+        Returns the removed problems that had been reported earlier.
+        """
         problems = self._problems
         absences = {
             key: now_s - each.absent_since_s for key, each in problems.items() if each.absent_since_s is not None

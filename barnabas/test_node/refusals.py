@@ -9,9 +9,9 @@ from protocol.extensions.refusals import Refusal
 
 
 def format_refusals(rows: list[Refusal]) -> list[str]:
-    """Returns a description and a remedy for each kind of request that the node has rejected.
+    """Returns a description and a remedy for each of the node's refusals, such as a rejected request.
 
-    Unlike `doctor`, this reports even a single rejection.
+    In a test, even a refusal that happened only once is reported.
     """
     found = describe_refusals(rows, command)
     return ["\n  ".join(map(escape, [each.text, *each.remedy.split("\n")])) for each in found]

@@ -108,7 +108,7 @@ class NodeProcess:
         return endpoints
 
     def tell(self, request: Request) -> None:
-        """Sends a request now, or else as soon as the node is resumed or restarted."""
+        """Sends a request to the node. If the node is paused or down, the request is sent when it runs again."""
         if self.is_running and not self.is_paused:
             self.ask(request)
         else:

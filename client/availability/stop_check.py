@@ -31,8 +31,10 @@ from protocol.ids import TopicPartition
 from protocol.messages.describe_quorum import DescribeQuorumResponse
 
 IsCompanion = Callable[[int, int, Collection[str]], bool]
-"""A function `(node, other, paths)` that says whether the node `other` is on the same host as `node` and stops together
-with it. `paths` are the log directories of `other`."""
+"""A function `(node, other, paths)` that says whether two nodes stop together because they run in one service.
+
+`paths` are the log directories of `other`.
+"""
 
 
 class RegisteredBroker(NamedTuple):
@@ -102,8 +104,9 @@ class ClusterState(NamedTuple):
         return found
 
     def hidden_topics(self) -> set[str]:
-        """Returns the topics that have replicas on disk but are missing from the metadata, because the user may not
-        describe them.
+        """Returns the topics that the user may not describe.
+
+        They are recognized because they have replicas on disk, but are missing from the metadata.
         """
         stored = {name.topic for own in self.directories.values() for each in own for name in each.sizes}
         return stored - {each.topic for each in self.partitions}

@@ -99,7 +99,7 @@ class Consumer:
         self._must_join = False
         self._assigned: list[TopicPartition] = []
         self._committed: dict[TopicPartition, int] = {}
-        """The positions as of the last commit of all partitions."""
+        """The offset that this consumer last committed for each partition."""
         self._due = {"pause": 0.0, "heartbeat": 0.0, "commit": 0.0, "positions": math.inf}
         self._used_s = clock()
         self._topics_checked_s = -math.inf
@@ -151,8 +151,10 @@ class Consumer:
                 membership.leave(self._client)
 
     def seek(self, offsets: Mapping[TopicPartition, int], times: Mapping[TopicPartition, int]) -> None:
-        """Moves the positions of assigned partitions, either to `offsets` or to `times`: timestamps in milliseconds,
-        EARLIEST or LATEST.
+        """Moves the positions of assigned partitions.
+
+        Each partition in `offsets` moves to the given offset. Each partition in `times` moves to the given timestamp in
+        milliseconds, or to EARLIEST or LATEST.
         """
         for partition in sorted({*offsets, *times} - {*self._assigned}):
             raise self.last_error or IllegalStateError(f"No current assignment for partition {partition}")

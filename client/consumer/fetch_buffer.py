@@ -38,9 +38,9 @@ class MemoryBudget:
         self._lock = threading.Lock()
 
     def exchange(self, held: int, wanted: int) -> int:
-        """Replaces a reservation of `held` bytes with one of `wanted` bytes.
+        """Changes a consumer's memory reservation from `held` bytes to `wanted` bytes.
 
-        Returns the bytes now held: `wanted` if the budget allows it, else 0.
+        Returns the new reservation: `wanted` if the budget allows it, and otherwise 0.
         """
         with self._lock:
             granted = wanted if wanted <= self._left + held else 0

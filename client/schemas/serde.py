@@ -104,8 +104,10 @@ class Serde:
         """After the registry has failed: (the time until which it is not called again, the error text)."""
         self._unknown: Cache[tuple[SchemaId, Source | None], tuple[float, str]] = Cache(REMEMBERED_MAX)
         self._misses_paid: Cache[Source | None, float] = Cache(REMEMBERED_MAX)
-        """The state of the rate limit on lookups of unknown schema ids. For each source, it has the time from which a
-        full burst of lookups is allowed again."""
+        """The state of the rate limit on lookups of unknown schema ids.
+
+        For the keys or the values of each topic, it has the time from which a full burst of lookups is allowed again.
+        """
 
     def decode(self, data: bytes | None, source: Source | None = None, headers: Headers = ()) -> Decoded | None:
         """Decodes a key or value to JSON. Returns None if it names no schema, its schema is unavailable, or it does
@@ -145,8 +147,8 @@ class Serde:
     def encode_part(self, text: bytes, target: Target, part: str, headers: Headers) -> tuple[bytes, Headers]:
         """Encodes JSON text as a record's `key` or `value`, and returns the data and the record's new headers.
 
-        If the record already has a header that names a schema, that header is updated, because consumers trust it over
-        an id in the data. A schema that is identified by GUID is also named in a header.
+        If the record already has a header that names a schema, that header is updated, because consumers prefer it to
+        an id in the data. If the schema is identified by a GUID, such a header is added.
         """
         header = schema_header(part, headers)
         if header is None and isinstance(target.schema_id, int):

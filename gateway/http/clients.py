@@ -16,7 +16,7 @@ CLIENTS_MAX: Final = 16
 """The most requests that use the cluster concurrently."""
 WAIT_S: Final = 10.0
 AGE_S: Final = 30.0
-"""The age at which a pooled client is replaced, because the cluster may have other brokers by then."""
+"""The age at which a pooled client is replaced by a new one, because its list of brokers may be outdated by then."""
 
 
 class ClientPool:

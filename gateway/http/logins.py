@@ -33,7 +33,7 @@ from protocol.sasl import scram
 USERS_MAX: Final = 500
 """The most cached logins. The least recently used one is evicted, and authenticates again when it returns."""
 GOOD_S: Final = 60.0
-"""How long a login's clients, and the cluster's list of mechanisms, are cached."""
+"""How long the Kafka clients of a logged-in user are cached, and also the cluster's list of SASL mechanisms."""
 RECHECK_S: Final = 5.0
 """How long a login is accepted without asking the cluster."""
 LOGINS_MAX: Final = 8

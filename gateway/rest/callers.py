@@ -38,7 +38,7 @@ THREADS_MAX: Final = 256
 """The size of each of the two thread pools: one for the cluster, and one for the registry."""
 THREADS_PER_KEY: Final = 16
 ON_LOOP_S: Final = 0.5
-"""How long a write waits for its response on the event loop, before a thread takes over."""
+"""How long a produce request waits on the event loop for the broker's response. After that, a thread takes over."""
 REGISTRY_S: Final = 30.0
 ADVERTISING: Final = ("advertised.listeners", "host.name")
 OPAQUE: Final = "token"
@@ -64,7 +64,7 @@ class Caller:
     ) -> None:
         self._executors = executors
         self.owner = owner
-        """An identifier of the user that stays the same after a new password or token."""
+        """An identifier of the user, which stays the same if the user's password or token changes."""
         self.user = user
         self._kept = kept
         self._settings = settings

@@ -83,7 +83,10 @@ def proxy_settings(properties: Mapping[str, str]) -> ProxySettings:
 
 
 def word(key: str, text: str, words: Mapping[str, T]) -> T:
-    """Looks up a property's value in `words`, ignoring case. Raises ClientError if it is not there."""
+    """Returns the entry of `words` for `text`, ignoring case.
+
+    `text` is the value of the property `key`. Raises ClientError if there is no such entry.
+    """
     if text.strip().lower() not in words:
         raise ClientError(f"{key} = {text}: must be one of {', '.join(words)}")
     return words[text.strip().lower()]

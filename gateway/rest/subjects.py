@@ -69,7 +69,10 @@ class Subjects:
         return chosen
 
     def value_of(self, data: bytes, source: Source, headers: Headers) -> msgspec.Raw:
-        """Returns the JSON of a key or a value. Raises SerializationError, or an unavailable registry's error."""
+        """Decodes a key or value with its schema, and returns it as JSON.
+
+        Raises SerializationError, or the registry's error if the registry is unavailable.
+        """
         return msgspec.Raw(self.serde.read(data, source, headers).json)
 
     def _query_registry(self, choice: SchemaSelector) -> Version:

@@ -32,7 +32,7 @@ class Workers:
         self._count = 0
 
     def submit(self, work: Callable[[], None]) -> None:
-        """Starts the work at once."""
+        """Runs `work` on a thread right away, starting a new thread if none is idle."""
         with self._lock:
             self._waiting.appendleft((time.monotonic(), work))
             self._add_worker()

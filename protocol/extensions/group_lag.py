@@ -65,6 +65,8 @@ class GroupLag(msgspec.Struct, kw_only=True, omit_defaults=True):
     unmeasured: str | None = None
     """The name of a partition that the group reads, but whose lag could not be sampled several times in a row."""
     has_verdict: bool = False
-    """Whether the coordinator itself checks if the group's records wait too long, and reports the result as a
-    `Backlog`. If False, the client has to judge that from the lag."""
+    """Whether the coordinator reports a `Backlog` if the group's records wait too long.
+
+    If False, the client has to judge that itself, from the lag.
+    """
     partitions: dict[str, TimeLag] = {}

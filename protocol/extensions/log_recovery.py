@@ -75,7 +75,10 @@ class Candidate(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     broker_id: int
     intact_epoch: int
-    """The broker epoch in which the replica provably still had all acknowledged records, or UNKNOWN."""
+    """A broker epoch in which the replica is proven to have had all acknowledged records.
+
+    UNKNOWN if there is no such proof.
+    """
 
 
 class PendingElection(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -23,7 +23,7 @@ class RecopyLog(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     topic_id: Uuid
     partition: int
     offset: int
-    """An offset that the leader's log contains, unless retention has removed it."""
+    """An offset that the leader's log is known to contain, unless retention has removed it."""
     leader_id: int
     leader_epoch: int
     starts: bool = False

@@ -85,7 +85,7 @@ def _too_large(codec: str, max_bytes: int) -> DecodeError:
 
 
 def _blocks_max(size: int) -> int:
-    """Returns the maximum number of blocks accepted in `size` compressed bytes.
+    """Returns how many blocks `size` bytes of compressed data may contain.
 
     The limit is far above what any encoder writes, but keeps crafted input from wasting time.
     """

@@ -88,9 +88,9 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     joined: list[str] | None = None
     left: list[str] | None = None
     last_change: MemberChange | UnsetType = UNSET
-    """The last rebalance that changed the membership.
+    """The last rebalance in which members joined or left.
 
-    It need not be the last rebalance: in a cooperative group, one new member causes two.
+    A later rebalance may have followed: in a cooperative group, one new member causes two rebalances.
     """
     generations_seen: int = 0
     """The number of the group's rebalances that `__consumer_offsets` shows since `seen_since_ms`."""

@@ -48,7 +48,7 @@ class InFlightRange(msgspec.Struct, kw_only=True):
 
 
 class LockTimeout(msgspec.Struct, kw_only=True):
-    """The last lock that expired in a partition."""
+    """The last time that a share group member's record lock expired in a partition."""
 
     ago_ms: int
     records: int
@@ -75,7 +75,10 @@ class SharePartitionFacts(msgspec.Struct, kw_only=True):
     """The ranges of in-flight records. None if the leader does not report them."""
     more_runs: int = 0
     is_full: bool = False
-    """Whether the in-flight limit is reached, so that no new records are delivered until the oldest are done."""
+    """Whether the partition has reached its limit of in-flight records.
+
+    No new records are then delivered until the oldest are done.
+    """
     is_delayed: bool = False
     """Whether records are waiting for barnabas.share.delay.ms."""
     lock_timeout: LockTimeout | None = None

@@ -21,7 +21,10 @@ INTERVAL: Final = "barnabas.backup.interval.ms"
 LATE_S: Final = 60.0
 """How long a backup point may be overdue before it counts as missing."""
 UNPROVEN_S: Final = 3 * 3600.0
-"""How long a backup may go without a successful check. A cluster checks it at least every hour."""
+"""How long a backup may go without a successful verification before `doctor` reports it.
+
+A cluster verifies its backup at least every hour.
+"""
 
 _REMEDIES: Final = {
     "failing": "check the store, its credentials, the backup's secret and the brokers' logs; the backup continues "

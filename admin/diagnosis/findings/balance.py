@@ -18,9 +18,10 @@ from common.quantities import count_text, size_text
 from protocol.ids import TopicPartition
 
 ABOVE_MEAN: Final = 1.25
-"""The multiple of the mean load above which a broker counts as overloaded.
+"""A broker counts as overloaded if its load is above this multiple of the mean.
 
-It is well above the tolerance of `cluster rebalance`, so that the finding does not come and go.
+The value is well above the tolerance of `cluster rebalance`, so that the finding does not keep appearing and
+disappearing.
 """
 _MEASURES: Final = (("bytes", 100_000_000), ("replicas", 10), ("leaders", 10))
 """The measures by which brokers are compared.

@@ -30,7 +30,10 @@ MACHINES_MIN: Final = 3
 In a smaller cluster, the findings about machine loss are notes instead of warnings.
 """
 _UNAVOIDABLE: Final = Allowances(single_replica=True, min_isr_equals_replicas=True)
-"""The risks that this check ignores: no replica placement fixes them, and they have findings of their own."""
+"""The risks that the check for machine loss ignores, such as a topic with a single replica.
+
+No replica placement can fix them, and other findings already report them.
+"""
 
 
 def find(snapshot: Snapshot) -> Iterator[Finding]:

@@ -1,4 +1,4 @@
-"""Reports what the nodes have found out: disks that hang or are slow, and ports that their peers cannot reach."""
+"""Reports the faults that nodes have detected: hanging or slow disks, and ports that other nodes cannot reach."""
 
 from __future__ import annotations
 

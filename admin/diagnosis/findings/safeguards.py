@@ -24,9 +24,9 @@ from protocol.ids import TopicPartition
 
 
 class Case(NamedTuple):
-    """The facts from which the remedy for a data safeguard is written.
+    """The facts needed to write the remedy for an active data safeguard.
 
-    If a finding covers several subjects, such as partitions, `subject` is the first of them.
+    A finding may cover several things, such as several partitions. `subject` is then the first of them.
     """
 
     snapshot: Snapshot

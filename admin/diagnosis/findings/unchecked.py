@@ -1,4 +1,7 @@
-"""Reports the parts that could not be collected, and shows what brokers of a later release report."""
+"""Reports the information that `doctor` could not collect.
+
+It also shows values that brokers of a later release report, and that this release does not understand.
+"""
 
 from __future__ import annotations
 

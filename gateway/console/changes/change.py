@@ -30,7 +30,7 @@ class FormAction(NamedTuple):
     do: Callable[[RequestContext], str]
     """Applies the change, and returns the URL of the page that shows it. Raises ClientError."""
     done: str
-    """The key in `pages.DONE` of the message to show after success."""
+    """Selects the success message to show after the change. It is a key of `pages.DONE`."""
 
 
 def no_context(context: RequestContext) -> Mapping[str, Any]:

@@ -37,7 +37,7 @@ class Moment(NamedTuple):
     down_brokers: tuple[int, ...] = ()
 
     def find_missing(self, values: Iterable[Value | None]) -> set[int]:
-        """Returns the brokers whose data is missing from these values.
+        """Returns the brokers whose data is missing from `values`, which are the chart's values for this interval.
 
         If all values are None, returns all brokers that have no data for this interval.
         """

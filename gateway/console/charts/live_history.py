@@ -1,4 +1,4 @@
-"""The console's own polls of the last minutes, for live charts. Pure."""
+"""Stores the results of the console's own polls of the cluster over the last minutes, for live charts. Pure."""
 
 from __future__ import annotations
 

@@ -28,7 +28,7 @@ ENTRIES_MAX: Final = 8
 THREADS_MAX: Final = 8
 TIMEOUT_S: Final = 5.0
 PATIENCE_S: Final = 1.0
-"""The longest that a page waits for the time series. If they take longer, its next refresh shows them."""
+"""How long a page waits for the brokers' time series. If they take longer, the page shows them at its next refresh."""
 FRESH_S: Final = 60.0
 RETRY_S: Final = 5.0
 SAMPLING_S: Final = 1.0
@@ -63,7 +63,7 @@ class _Read(NamedTuple):
     """The read's future, which gives (expiry time, result)."""
     begun_s: float
     previous: Any
-    """The previous result, which pages show while this read is in progress."""
+    """The result of the previous read of the time series. Pages show it while this read is in progress."""
 
 
 class SeriesReader:

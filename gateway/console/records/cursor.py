@@ -27,7 +27,7 @@ class Direction(Enum):
 class Span(NamedTuple):
     """The unread offsets of a partition, from the position `at` to `limit`.
 
-    When reading backwards, `limit` is lower.
+    When reading backwards, `limit` is below `at`.
     """
 
     at: int

@@ -37,7 +37,10 @@ class SingleFetcher:
         self._leaders: dict[TopicPartition, int | None] = {}
 
     def fetch(self, number: int, offset: int) -> Fetched:
-        """Fetches a partition from an offset. OFFSET_OUT_OF_RANGE is returned; other errors raise ClientError."""
+        """Fetches partition `number` from `offset` on.
+
+        The error OFFSET_OUT_OF_RANGE is returned in the result, and any other error raises ClientError.
+        """
         return self._client.retry(lambda: self._attempt(TopicPartition(self._topic, number), offset))
 
     def _attempt(self, partition: TopicPartition, offset: int) -> Fetched:

@@ -12,7 +12,7 @@ from client.errors import ClientError
 from client.schemas.decoder import without_branch_names
 
 Path: TypeAlias = tuple[str | None, ...]
-"""Field names and array indexes. None stands for every element of an array."""
+"""A parsed JSON path, as a tuple of field names and array indexes. None is `[*]`, which selects all elements."""
 
 COLUMNS_MAX: Final = 12
 STRING: Final = r'"(?:[^"\\]|\\.)*+"'

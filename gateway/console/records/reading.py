@@ -34,7 +34,7 @@ After that, it returns its progress, and the browser sends another request to co
 """
 STEP_MAX: Final = 200_000
 FIRST_OFFSETS: Final = 4000
-"""The number of offsets that the first step reads, divided among the partitions."""
+"""How many offsets the first scan for a page of records covers, over all partitions together."""
 QUICK_S: Final = 0.2
 PARTITIONS_NAMED: Final = 20
 
@@ -50,7 +50,7 @@ class Page(NamedTuple):
     rows: list[Row]
     cursor: Cursor
     notes: list[str]
-    """Sentences about the records that are missing before these rows."""
+    """Notes for the user about records that were skipped before this page's rows."""
 
     @property
     def is_over(self) -> bool:
@@ -182,7 +182,10 @@ def _read_spans(
 
 
 def next_step(step: int, took_s: float) -> int:
-    """Returns how many offsets to read next: more after a quick step, fewer after a slow one."""
+    """Returns how many offsets to scan in the next step.
+
+    The number grows if the last step was quick, and shrinks if it was slow.
+    """
     if took_s < QUICK_S:
         return min(step * 2, STEP_MAX)
     return max(step // 2, 2) if took_s > TURN_S else step

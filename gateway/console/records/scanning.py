@@ -71,7 +71,10 @@ class _Scan:
         self._log_start = self._truncated = 0
 
     def process(self, found: RangePart) -> bool:
-        """Scans a fetched part of the range. Returns whether enough rows have been found."""
+        """Searches one fetched part of the offset range for matching records.
+
+        Returns whether enough have been found.
+        """
         if found.missing is Missing.DELETED:
             self._log_start = found.log_start
         elif found.missing is Missing.BEYOND_END:

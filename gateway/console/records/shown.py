@@ -97,9 +97,9 @@ def _show_content(data: bytes | None) -> Preview:
 def shown(
     data: bytes | None, limit: int = WHOLE_MAX, *, is_spread: bool = False, keeps_escapes: bool = False
 ) -> Preview:
-    """Formats data for display. With `is_spread`, text keeps its lines and JSON is pretty-printed.
+    """Formats a key, value or header for display. With `is_spread`, text keeps its lines and JSON is pretty-printed.
 
-    JSON is shown without needless escapes, unless a download sets `keeps_escapes`.
+    Unnecessary JSON escapes are replaced by their characters, unless `keeps_escapes` is set, as it is for downloads.
     """
     if data is None:
         return Preview("null", "null", 0)

@@ -52,7 +52,7 @@ class Call:
 
     @property
     def scope(self) -> str:
-        """The subject or context that the path names, without resolving aliases."""
+        """The subject or schema context that the request's path names. If it is an alias, it is not resolved."""
         named = self.request.names.get("subject")
         return joined(self.context) if named is None else within(self.context, named)
 

@@ -10,9 +10,9 @@ from gateway.http.media import media_type, not_acceptable, parse_accept
 
 GIVEN: Final = ("application/vnd.schemaregistry.v1+json", "application/vnd.schemaregistry+json", "application/json")
 _UNNAMED: Final = ("", "application/x-www-form-urlencoded", "text/plain")
-"""Content types that are treated as JSON although they are not JSON types.
+"""The content types that are accepted as JSON, although they do not say so.
 
-Confluent's registry rejects form encoding and text/plain, but `curl -d` and `fetch` send them by default.
+`curl -d` and `fetch` send them by default. Confluent's registry rejects form encoding and text/plain.
 """
 _TAKEN: Final = frozenset((*GIVEN, "application/octet-stream", *_UNNAMED))
 

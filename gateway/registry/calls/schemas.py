@@ -1,4 +1,4 @@
-"""The calls below `/schemas`, and `/contexts` and `/associations`."""
+"""The registry's API calls under `/schemas`, `/contexts` and `/associations`."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from gateway.registry.state.subjects import context_named, context_of, within
 from schemas import SCHEMA_TYPES
 
 LISTED: Final = 1000
-"""The default limit of `GET /schemas`."""
+"""How many schemas `GET /schemas` returns if the request sets no limit."""
 _OWN_FIELDS: Final = ("tenant", "createTs")
 """The fields of association records that are left out of responses."""
 

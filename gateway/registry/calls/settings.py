@@ -1,4 +1,4 @@
-"""The calls below `/config` and `/mode`."""
+"""The registry's API calls under `/config` and `/mode`."""
 
 from __future__ import annotations
 

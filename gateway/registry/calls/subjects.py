@@ -1,4 +1,4 @@
-"""The calls below `/subjects` and `/compatibility`."""
+"""The registry's API calls under `/subjects` and `/compatibility`."""
 
 from __future__ import annotations
 

@@ -50,7 +50,7 @@ class Election:
         """Prepares this registry's part in the election. `connect` creates a client with a given timeout in seconds."""
         self.own = own
         self.problem = "the election has not ended"
-        """Why there is no leader, while there is none."""
+        """The reason why no registry is the leader. It is meaningful only while there is no leader."""
         self._session_s = options.session_timeout_ms / 1000
         self._interval_s = options.heartbeat_interval_ms / 1000
         self._connect = connect

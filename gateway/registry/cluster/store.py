@@ -79,13 +79,19 @@ class Store:
 
     @contextmanager
     def shared(self) -> Iterator[State]:
-        """Locks the state for a `with` block, but releases the lock while this thread parses or compares schemas."""
+        """Locks the registry's state for a `with` block.
+
+        The lock is released temporarily whenever this thread parses or compares schemas.
+        """
         with self._turn, self.state.parser.releasing(self._turn):
             yield self.state
 
     @contextmanager
     def watching(self) -> Iterator[list[Record]]:
-        """Collects the records that the reader applies during the `with` block. Only the writer may use this."""
+        """Collects the `_schemas` records that the reader thread applies during the `with` block.
+
+        Only the writer thread may call this.
+        """
         self._seen = []
         try:
             yield self._seen
@@ -93,7 +99,10 @@ class Store:
             self._seen = None
 
     def reach(self, offset: int, until_s: float) -> None:
-        """Waits until the state has the records before `offset`. Raises UnreachableError."""
+        """Waits until the registry has read all `_schemas` records before `offset`.
+
+        Raises UnreachableError on timeout.
+        """
         with self._turn:
             if not self._turn.wait_for(
                 lambda: self.is_loaded and self.position.offset >= offset, until_s - time.monotonic()

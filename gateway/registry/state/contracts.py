@@ -47,7 +47,7 @@ class Metadata(Json):
         self.sensitive = sorted(set(self.sensitive or ())) or None
 
     def below(self, other: Metadata) -> Metadata:
-        """Returns this metadata merged with `other`, whose entries win."""
+        """Returns this metadata merged with `other`. If both have an entry, that of `other` wins."""
         return Metadata(
             (self.tags or {}) | (other.tags or {}),
             (self.properties or {}) | (other.properties or {}),

@@ -120,7 +120,7 @@ class Draft:
         return prints.plain == plain or bool(prints.normalized and prints.normalized == self._normalized_digest)
 
     def _has_contract(self, stored: Version, version: Version) -> bool:
-        """Whether a stored version has the same metadata and rules.
+        """Whether the version `stored` has the same metadata and rules as the requested `version`.
 
         If the request's metadata has `confluent:version`, that must also equal the stored version's number, or be 0.
         """

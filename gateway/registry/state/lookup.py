@@ -19,7 +19,7 @@ LATEST: Final = -1
 
 
 def namesakes(state: State, subject: str) -> Iterator[str]:
-    """Yields the subject, then the subjects of that name in other contexts."""
+    """Yields `subject`, and then the subjects with the same name in the other schema contexts."""
     yield subject
     if subject and context_of(subject) == DEFAULT_CONTEXT:
         yield from (joined(context, subject) for context in state.contexts()[1:])
@@ -31,7 +31,10 @@ def missing(state: State, subject: str, with_deleted: bool, otherwise: ApiError)
 
 
 def numbered(state: State, subject: str, number: int, with_deleted: bool = False) -> Version | None:
-    """Returns a subject's version by number, or None. LATEST never selects a deleted version."""
+    """Returns a subject's version by number, or None.
+
+    If `number` is LATEST, the result is never a deleted version, even with `with_deleted`.
+    """
     found = state.latest(subject) if number == LATEST else state.version(subject, number)
     return found if found is not None and (with_deleted or not found.deleted) else None
 

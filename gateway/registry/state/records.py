@@ -76,7 +76,7 @@ class Version(Json, kw_only=True):
 
     @property
     def content(self) -> tuple[object, ...]:
-        """The fields that determine a schema's id: versions with equal content share one."""
+        """The fields that determine a schema's id. Versions in which these fields are equal share one id."""
         return self.schema_type, self.schema, self.references, self.metadata, self.rule_set
 
     def guid(self) -> str:

@@ -1,4 +1,4 @@
-"""Everything that the records of `_schemas` say, with the indexes that the calls need.
+"""The registry's state, built from the records of `_schemas`, with the indexes that the API calls need.
 
 A schema id keeps its first schema. A later record with the same id and another schema is rejected, as in Confluent's
 registry. Log compaction would keep the rejected record and drop the accepted one, so `repairs` returns records that
@@ -39,7 +39,7 @@ class State:
         """Creates an empty state. `defaults` apply where the topic has no setting."""
         self.defaults = defaults
         self.subjects: dict[str, dict[int, Version]] = {}
-        """The versions of each subject, the oldest first. Soft-deleted ones are among them."""
+        """The versions of each subject, by version number, oldest first. Soft-deleted versions are included."""
         self.configs: dict[str, Config] = {}
         self.modes: dict[str, str] = {}
         self.recorded_contexts: set[str] = set()
@@ -58,7 +58,7 @@ class State:
         key, so each needs its own tombstone.
         """
         self._rejected: dict[bytes, Version] = {}
-        """The keys whose last record was rejected."""
+        """The record keys in `_schemas` whose last record the registry has rejected, each with the rejected version."""
 
     # Queries.
 
@@ -139,7 +139,10 @@ class State:
         ]
 
     def repairs(self) -> list[TopicRecord]:
-        """Returns the records that overwrite rejected records in the topic with the accepted value of their key."""
+        """Returns the records that repair `_schemas`.
+
+        For each key whose last record was rejected, there is a record that restores the accepted value.
+        """
         accepted = {key: self.version(each.subject, each.version) for key, each in self._rejected.items()}
         return [TopicRecord(key, None if each is None else msgspec.json.encode(each)) for key, each in accepted.items()]
 

@@ -47,7 +47,7 @@ def within(context: str, subject: str) -> str:
 
 
 def context_named(text: str) -> str:
-    """Returns the context that a path spells as `team`, `.team` or `:.team:`."""
+    """Parses the name of a schema context from a URL path, where it may be written as `team`, `.team` or `:.team:`."""
     name = text.removeprefix(":").removesuffix(":")
     if ":" in name:
         raise ApiError(400, f"Context name '{name}' cannot contain a colon")

@@ -32,7 +32,7 @@ from gateway.rest.subjects import SchemaSelector
 PATHS: Final = ("/topics/{topic}", "/topics/{topic}/partitions/{partition}")
 RECORDS_MAX: Final = 50_000
 _OF_RECORDS: Final = (errors.NOT_LOGGED_IN, errors.FORBIDDEN, errors.KAFKA_RETRIABLE_ERROR)
-"""The error codes that a failed record can have in the response. All other errors become KAFKA_ERROR."""
+"""The error codes that the response may report for an individual record. Any other error is reported as KAFKA_ERROR."""
 
 
 class _Record(Body, gc=False):

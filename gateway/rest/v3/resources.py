@@ -57,7 +57,7 @@ Finder: TypeAlias = Callable[[Call, Cluster], Iterable[Resource]]
 
 
 def listed(kind: str, find: Finder) -> Handler:
-    """Returns the handler of a collection."""
+    """Returns a request handler that responds with the list of all resources that `find` gives."""
     return lambda call, cluster: cluster.listing(kind, find(call, cluster))
 
 
