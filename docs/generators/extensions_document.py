@@ -1,4 +1,4 @@
-"""Writes the table of statuses in docs/reference/extensions.md. The rest of that page is written by hand."""
+"""Writes the table of statuses in protocol/extensions/README.md. The rest of that page is written by hand."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from protocol.extensions.node_status import REMOTE_CALLS, STATUSES, Status
 
-DOCUMENT: Final = Path(__file__).parents[1] / "reference/extensions.md"
+DOCUMENT: Final = Path(__file__).parents[2] / "protocol/extensions/README.md"
 _HEADER: Final = (
     "| key | contents | returned | permissions on the cluster | above 32 KiB, it |\n|---|---|---|---|---|\n"
 )
@@ -24,7 +24,8 @@ def _row(status: Status[Any]) -> str:
     if status.details is not None:
         access += f"; for {status.details.description}, {status.details.access.value}"
     key = f"`{status.key}{'*' * status.is_prefix}`"
-    return f"| {key} | {status.purpose} | {status.selection.value} | {access} | {status.overflow.value} |\n"
+    purpose = status.purpose.replace("](../", "](../../docs/")  # Its links are relative to a page of the manual.
+    return f"| {key} | {purpose} | {status.selection.value} | {access} | {status.overflow.value} |\n"
 
 
 if __name__ == "__main__":

@@ -1,11 +1,11 @@
 # Former addresses of pages, and where they lead. Messages of released versions name these pages, so keep each line.
 apply: develop/apply
-apply-reference: reference/apply
+apply-reference: develop/apply
 backup: run/backup
 backup-encryption: run/backup-encryption
 backup-internals: internals/backup
 charts: develop/charts
-charts-internals: internals/charts
+charts-internals: develop/charts
 client-frameworks: develop/client-frameworks
 client-settings: reference/client-settings
 clients: develop/clients
@@ -22,7 +22,7 @@ differences: reference/differences
 distance: run/distance
 durability: run/durability
 durability-internals: internals/durability
-extensions: reference/extensions
+extensions: reference/differences
 failover: internals/failover
 findings-reference: reference/findings
 gateway: run/gateway
@@ -30,6 +30,9 @@ glossary: reference/glossary
 histories: internals/histories
 init-internals: internals/init
 install: start/install
+internals/charts: develop/charts
+internals/refusals: fix/refusals
+internals/sql-types: develop/sql
 kubernetes: other-setups/kubernetes
 lag: fix/lag
 lag-internals: internals/lag
@@ -50,8 +53,10 @@ rebalancing: run/rebalancing
 records: develop/records
 recovery: fix/recovery
 recovery-other-setups: other-setups/recovery
+reference/apply: develop/apply
+reference/extensions: reference/differences
 refusals: fix/refusals
-refusals-internals: internals/refusals
+refusals-internals: fix/refusals
 registry: develop/registry
 registry-reference: reference/registry
 repair: fix/repair
@@ -68,7 +73,7 @@ security-by-hand: other-setups/security-by-hand
 setup-by-hand: other-setups/setup-by-hand
 setups: other-setups/setups
 sql: develop/sql
-sql-types: internals/sql-types
+sql-types: develop/sql
 testing: develop/testing
 tiering: run/tiering
 tiering-internals: run/tiering
