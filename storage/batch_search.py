@@ -55,18 +55,18 @@ def find_batch(file: File, position: int, end: int, offset: int, wait: bool, nam
         if len(data) < _BATCH_PREFIX.size:
             # Only the smallest message of format 0 is that short: it lacks one byte, and gets a zero.
             if len(data) < _BATCH_PREFIX.size - 1:
-                raise _corrupt(name, position, "it ends within a batch")
+                raise _corrupt(name, position, "the last batch is incomplete")
             data = bytes(data) + b"\0"
         start, limit = 0, len(data) - _BATCH_PREFIX.size
         while start <= limit:
             base_offset, length, _, magic, _, _, delta = _BATCH_PREFIX.unpack_from(data, start)
             if length < MESSAGE_BYTES_MIN or magic > CURRENT_MAGIC:
-                raise _corrupt(name, position + start, f"length {length}, magic {magic}")
+                raise _corrupt(name, position + start, f"invalid batch header (length {length}, magic {magic})")
             last_offset = base_offset + delta if magic == CURRENT_MAGIC else base_offset
             if not 0 <= base_offset <= last_offset:  # The search would pass this batch, and its reader skip it.
-                raise _corrupt(name, position + start, f"offsets {base_offset} to {last_offset}")
+                raise _corrupt(name, position + start, f"invalid batch offsets {base_offset} to {last_offset}")
             if position + start + length + LOG_OVERHEAD_BYTES > end:
-                raise _corrupt(name, position + start, "the last batch exceeds the segment")
+                raise _corrupt(name, position + start, "the last batch extends past the end of the segment")
             if last_offset >= offset:
                 return BatchLocation(position + start, length + LOG_OVERHEAD_BYTES, base_offset, last_offset)
             start += length + LOG_OVERHEAD_BYTES
@@ -166,12 +166,12 @@ def batches_of(file: File, position: int, end: int, name: str) -> Iterator[Recor
         if start:
             chunk_bytes = min(4 * chunk_bytes, SCAN_BYTES)
         elif len(data) < chunk_bytes:
-            raise _corrupt(name, position, "it ends within a batch")
+            raise _corrupt(name, position, "the last batch is incomplete")
         else:
             # The batch is larger than a chunk.
             chunk_bytes = int.from_bytes(data[8:LOG_OVERHEAD_BYTES], "big") + LOG_OVERHEAD_BYTES
             if position + chunk_bytes > end:
-                raise _corrupt(name, position, f"a batch of {chunk_bytes} bytes does not fit")
+                raise _corrupt(name, position, f"a batch of {chunk_bytes} bytes extends past the end of the segment")
 
 
 def _corrupt(name: str, position: int, reason: str) -> ApiError:

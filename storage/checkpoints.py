@@ -162,7 +162,7 @@ def _decode_lines(data: bytes, fields: int) -> Iterable[list[str]]:
     if _integer(lines[0]) != VERSION:
         raise DecodeError(f"unknown version {lines[0]} of a checkpoint")
     if _integer(lines[1]) != len(lines) - 2:
-        raise DecodeError(f"a checkpoint of {lines[1]} entries has {len(lines) - 2}")
+        raise DecodeError(f"the checkpoint should have {lines[1]} entries, but has {len(lines) - 2}")
     entries = [line.split() for line in lines[2:]]
     for entry in entries:
         if len(entry) != fields:

@@ -119,7 +119,7 @@ class LogDirectories:
             for path in map(posixpath.normpath, paths)
         }
         if len(self.directories) < len(paths):
-            raise DirectoryError(f"a directory is named twice in log.dirs: {', '.join(paths)}")
+            raise DirectoryError(f"a directory is listed twice in log.dirs: {', '.join(paths)}")
         self.logs: dict[TopicPartition, Log] = {}
         self.future_logs: dict[TopicPartition, Log] = {}
         self.duplicate_logs: list[Log] = []
@@ -195,7 +195,7 @@ class LogDirectories:
         if self._files.exists(marker):
             epoch = checkpoints.decode_clean_shutdown(read_whole_file(self._files, marker))
             if epoch is not None and 0 <= epoch < read_manifest(self._files, directory.path)[0]:
-                logger.warning("%s is from an earlier run than the logs; they are recovered as after a crash", marker)
+                logger.warning("%s is older than the logs; ignoring it and running log recovery", marker)
                 self._files.remove(marker)
 
     def _check_any_online(self) -> None:
@@ -345,7 +345,7 @@ class LogDirectories:
                 continue
             name = parse_name(entry)
             if name is None:
-                logger.warning("%s is not a log; it is ignored", path)
+                logger.warning("ignoring %s: not a partition directory", path)
             elif name.topic_partition.topic == METADATA_TOPIC_NAME:
                 continue
             elif name.kind is DirectoryKind.DELETE:

@@ -61,19 +61,18 @@ def explain(error: OSError, where: str) -> str:
         case errno.EACCES | errno.EPERM:
             user = os.geteuid()
             advice = (
-                f"this process is user {user}, and must own all files in {where}: run it as the node's user "
-                f"(`sudo -u USER`), or, if that is this one, `chown -R {user} {shlex.quote(where)}`"
+                f"this process runs as user {user}, and must own all files in {where}: run it as the node's user "
+                f"(`sudo -u USER`) or, if it already is, run `chown -R {user} {shlex.quote(where)}`"
             )
         case errno.EROFS:
             advice = f"{where} is mounted read-only: mount it read-write, or choose another directory in log.dirs"
         case errno.ENOSPC | errno.EDQUOT:
             advice = f"free up space on the disk of {where}"
         case errno.EMFILE:
-            advice = "let this process open more files, with `ulimit -n`, or LimitNOFILE= in a systemd unit"
+            advice = "raise the open file limit with `ulimit -n`, or with LimitNOFILE= in a systemd unit"
         case errno.ENOLCK | errno.ENOTSUP | errno.EOPNOTSUPP | errno.ENOSYS:
             advice = (
-                f"the file system of {where} lacks functions that a log needs (locks, fsync): choose one on a "
-                "local disk"
+                f"the file system of {where} does not support file locks or fsync: choose a directory on a local disk"
             )
         case errno.EIO:
             advice = (

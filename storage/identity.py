@@ -32,14 +32,14 @@ def verify_identity(found: Mapping[str, MetaProperties | None], cluster_id: str 
     for path, properties in found.items():
         if properties is None:
             raise DirectoryError(
-                f"{path} is not formatted: it has no {checkpoints.META_PROPERTIES}. A directory that is "
-                "added to a node is formatted with `barnabas format --ignore-formatted -t CLUSTER_ID -c FILE` (and "
-                "--standalone where the node is a cluster by itself), CLUSTER_ID being that of the others"
+                f"{path} is not formatted: it has no {checkpoints.META_PROPERTIES}. To add a new directory to a node, "
+                "run `barnabas format --ignore-formatted -t CLUSTER_ID -c FILE` with the cluster id of the node's "
+                "other directories (add --standalone for a single-node cluster)"
             )
         if properties.node_id not in (node_id, None):
-            raise DirectoryError(f"{path} belongs to node {properties.node_id}, this is node {node_id}")
+            raise DirectoryError(f"{path} belongs to node {properties.node_id}, but this is node {node_id}")
         if properties.cluster_id is None:
-            raise DirectoryError(f"{path}: {checkpoints.META_PROPERTIES} names no cluster.id")
+            raise DirectoryError(f"{path}: {checkpoints.META_PROPERTIES} has no cluster.id")
         cluster_id = properties.cluster_id if cluster_id is None else cluster_id
         if properties.cluster_id != cluster_id:
             raise DirectoryError(f"{path} belongs to cluster {properties.cluster_id}, not {cluster_id}")

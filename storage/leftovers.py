@@ -187,7 +187,7 @@ def _end_of_swap(files: ReadableFiles, directory: str, name: str) -> int:
             end_offset = batch.next_offset
     except ApiError as error:
         # The file was synced before it got this name, so no crash has damaged it.
-        message = f"{error}: it was to replace segments, and is damaged. {repair_advice(directory)}"
+        message = f"{error}: this replacement segment is damaged. {repair_advice(directory)}"
         raise CorruptLogError(directory, message) from None
     return end_offset
 
@@ -218,11 +218,11 @@ def _split(files: Files, directory: str, base_offset: int) -> list[str]:
     try:
         pieces = _pieces(source, base_offset, path)
     except ApiError as error:
-        logger.warning("not looking for offsets that are too far apart: %s", error)  # recovery will cut it off
+        logger.warning("skipping the offset overflow check of a damaged segment: %s", error)  # recovery will cut it off
         return []
     if len(pieces) == 1:
         return []
-    logger.warning("%s: its offsets are too far apart, splitting it into %d segments", path, len(pieces))
+    logger.warning("%s: offset overflow, splitting it into %d segments", path, len(pieces))
     for piece_offset, start, end in pieces:
         copy_range(files, source, f"{directory}/{file_name(piece_offset, LOG)}{CLEANED}", start, end)
     swaps = []

@@ -58,7 +58,7 @@ def describe_foreign(files: ReadableFiles, path: str) -> str | None:
     if not foreign:
         return None
     shown = ", ".join(map(ascii, foreign[:_NAMED_MAX]))
-    return f"it is named like a partition, but has only other files ({shown}{', ...' * (len(foreign) > _NAMED_MAX)})"
+    return f"it is named like a partition, but contains no log files ({shown}{', ...' * (len(foreign) > _NAMED_MAX)})"
 
 
 def return_foreign_files(files: Files, renamed: str, original: str) -> bool:
@@ -75,7 +75,7 @@ def return_foreign_files(files: Files, renamed: str, original: str) -> bool:
         for name in foreign:
             files.rename(f"{renamed}/{name}", f"{original}/{name}")
     except OSError as error:
-        logger.warning("Any files that are not part of the log %s stay in %s: %s", original, renamed, error)
+        logger.warning("failed to move unrelated files back to %s; they remain in %s: %s", original, renamed, error)
         return False
     return bool(foreign)
 

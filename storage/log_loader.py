@@ -301,7 +301,7 @@ class LogLoader:
             self._rebuild_aborted(segment, segments)
             segment.indexes_changed = True
         if lacks_index:
-            logger.warning("%r lacks an index, rebuilding it", segment)
+            logger.warning("%r has a missing index file, rebuilding it", segment)
             segment.rebuild_indexes()
         if lacks_aborted or lacks_index:
             segment.seal(sync=True)
@@ -328,7 +328,7 @@ class LogLoader:
 
     def _delete_all(self, segments: list[Segment], log_end_offset: int) -> None:
         logger.warning(
-            "%s: deleting all segments, they end at %d, before the log start offset %d",
+            "%s: deleting all segments, because they end at offset %d, before the log start offset %d",
             self._directory,
             log_end_offset,
             self._log_start_offset,
@@ -358,7 +358,7 @@ class LogLoader:
         last.release()
         if valid_bytes == last.size and not reader.is_unreadable(0, last.size):
             return next_offset
-        logger.error("%r ends within a batch after a clean stop, recovering the log", last)
+        logger.error("%r ends with an incomplete batch despite a clean shutdown, recovering the log", last)
         return None
 
     def _confirm_end(self, segments: list[Segment], found: int | None) -> int | None:
@@ -376,7 +376,7 @@ class LogLoader:
         if not is_confirmed or found == expected or expected <= self._log_start_offset:
             return found
         if found is not None and found < expected:
-            problem = f"it ended at offset {expected} when the node stopped, but its last records are missing"
+            problem = f"the log ended at offset {expected} when the node stopped, but its last records are missing"
             self._damage.refuse_unless_repairable(problem)
         if not segments:
             earliest = self._leader_epochs.earliest
@@ -511,7 +511,7 @@ class LogLoader:
         segment = segments[number]
         lost_bytes = segment.size - scan.valid_bytes + sum(later.size for later in segments[number + 1 :])
         logger.warning(
-            "%r: %s at position %d, cutting off %d bytes", segment, scan.problem, scan.valid_bytes, lost_bytes
+            "%r: %s at position %d, truncating %d bytes", segment, scan.problem, scan.valid_bytes, lost_bytes
         )
         # A process that dies can leave only a part of one batch, at the very end.
         self._has_cut_whole_batches = scan.fault is not BatchFault.TORN or lost_bytes > self._config.max_message_bytes
@@ -575,5 +575,5 @@ def _seam_problem(next_offset: int, following: int | None, *, is_unsealed: bool)
     if following is None or next_offset == following:
         return None
     if next_offset > following:
-        return "later records were truncated and have come back"
-    return f"the end is missing, offsets {next_offset} to {following - 1}," if is_unsealed else None
+        return "previously truncated records have reappeared"
+    return f"offsets {next_offset} to {following - 1} are missing" if is_unsealed else None

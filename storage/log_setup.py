@@ -83,7 +83,7 @@ def read_leader_epochs(files: Files, directory: str, checksum: int | None = None
         data = read_whole_file(files, f"{directory}/{checkpoints.LEADER_EPOCH_CHECKPOINT}")
         epochs = LeaderEpochs(checkpoints.decode_leader_epochs(data))
         if checksum is not None and checksum != epochs.checksum():
-            raise DecodeError("they have changed since the node stopped")
+            raise DecodeError("the checkpoint file was modified after the node stopped")
         return epochs
     except FileNotFoundError:
         return None
@@ -120,7 +120,7 @@ def rebuild_leader_epochs(epochs: LeaderEpochs, segments: Sequence[Segment], epo
                 if epochs.latest < batch.partition_leader_epoch <= epoch_max:
                     epochs.assign(batch.partition_leader_epoch, batch.base_offset)
         except ApiError as e:
-            logger.error("leader epochs: %s", e)
+            logger.error("failed to rebuild all leader epochs: %s", e)
     epochs.dirty = any(segment.size for segment in segments)
 
 

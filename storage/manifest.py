@@ -100,7 +100,7 @@ def read_manifest(files: ReadableFiles, directory: str) -> tuple[int, dict[Topic
     data = read_whole_file(files, path)
     body = data[_CRC_BYTES:]
     if not body or crc32c(body) != int.from_bytes(data[:_CRC_BYTES]):
-        logger.warning("%s does not match its checksum; it is written again", path)
+        logger.warning("%s does not match its checksum, and will be rewritten", path)
         return NO_EPOCH, {}
     return msgspec.msgpack.decode(body, type=tuple[int, dict[TopicPartition, LogManifest]])
 

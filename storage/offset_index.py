@@ -49,7 +49,7 @@ class OffsetIndex:
         if len(data) % ENTRY_BYTES:
             raise CorruptIndexError(f"{len(data)} bytes are not a whole number of entries")
         if data and not any(data):
-            raise CorruptIndexError("it holds nothing but zeros")
+            raise CorruptIndexError("the file contains only zeros")
         values = array("i", data)
         if sys.byteorder == "little":
             values.byteswap()
@@ -64,10 +64,12 @@ class OffsetIndex:
         if not offsets:
             return
         if offsets[0] < 0 or positions[0] < 0 or positions[-1] >= log_bytes:
-            raise CorruptIndexError(f"entry {offsets[-1]} -> {positions[-1]} in a log of {log_bytes} bytes")
+            raise CorruptIndexError(
+                f"invalid entry {offsets[-1]} -> {positions[-1]} for a segment of {log_bytes} bytes"
+            )
         for values in (offsets, positions):
             if any(map(operator.ge, values, values[1:])):
-                raise CorruptIndexError("the entries do not ascend")
+                raise CorruptIndexError("the entries are out of order")
 
     def encode(self) -> bytes:
         values = array("i", bytes(ENTRY_BYTES * len(self.positions)))

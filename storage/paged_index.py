@@ -124,7 +124,7 @@ class PagedIndex(Generic[Entries]):
         try:
             return self._decode(self._read(self._open(), 0, start, True) + entries.encode())
         except FileNotFoundError as e:
-            raise CorruptIndexError("the file is gone") from e
+            raise CorruptIndexError("the file is missing") from e
 
     def _open(self) -> File:
         if self._removed_file is None:
@@ -147,7 +147,7 @@ class PagedIndex(Generic[Entries]):
         if data is None:
             raise BlockingIOError
         if len(data) < size:
-            raise CorruptIndexError("the file is shorter than it was")
+            raise CorruptIndexError("the file has been truncated")
         return bytes(data)
 
     def _find_part(self, column: int, key: int, wait: bool) -> _Part[Entries]:
@@ -182,7 +182,7 @@ class PagedIndex(Generic[Entries]):
                     self._page = page
                     return page
             self._note_damage(wait)
-        raise CorruptIndexError("no page is in order")
+        raise CorruptIndexError("the file has no valid page")
 
     def _note_damage(self, wait: bool) -> None:
         if not wait:

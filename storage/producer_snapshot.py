@@ -58,15 +58,15 @@ def decode_snapshot(data: bytes, keep: Callable[[ProducerStateEntry], bool] | No
     """Decodes a snapshot. Raises DecodeError if it is torn, damaged or of another version."""
     start = _HEADER.size + _COUNT.size
     if len(data) < start:
-        raise DecodeError(f"a producer snapshot of {len(data)} bytes")
+        raise DecodeError(f"the producer snapshot is too short ({len(data)} bytes)")
     version, crc = _HEADER.unpack_from(data)
     if version != _VERSION:
-        raise DecodeError(f"a producer snapshot of version {version}")
+        raise DecodeError(f"unsupported producer snapshot version {version}")
     if crc32c(memoryview(data)[_HEADER.size :]) != crc:
         raise DecodeError("a producer snapshot does not match its checksum")
     (count,) = _COUNT.unpack_from(data, _HEADER.size)
     if len(data) - start != count * _ENTRY.size:
-        raise DecodeError(f"a producer snapshot of {count} entries in {len(data)} bytes")
+        raise DecodeError(f"the producer snapshot has the wrong size for {count} entries ({len(data)} bytes)")
     return list(filter(keep, (_entry(*fields) for fields in _ENTRY.iter_unpack(memoryview(data)[start:]))))
 
 

@@ -185,7 +185,7 @@ class ReadableLog:
             for segment in segments:
                 if not self.files.exists(segment.path()):
                     self.suspect(segment.base_offset)
-            raise HoleError(f"{error.filename}, which is gone")
+            raise HoleError(f"{error.filename}, which is missing")
         raise storage_error(self.log_dir, error, f"reading {self.topic_partition}") from error
 
     def locate_recent(self, start_offset: int, max_bytes: int, max_offset: int) -> tuple[File, int, int] | None:

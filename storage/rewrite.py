@@ -115,7 +115,7 @@ def clear_old_errors(files: Files, directory: str, names: Iterable[str]) -> None
         except OSError as error:
             if error.errno not in _WRITE_ERRORS:
                 raise
-            logger.warning("An earlier write of %s has failed (%s), so it is written again.", path, error.strerror)
+            logger.warning("An earlier write to %s failed (%s); rewriting the data.", path, error.strerror)
             withdraw_run_state(files, posixpath.dirname(directory))
             if not name.endswith(LOG):
                 failed.rewrite_small_file(path)
@@ -225,7 +225,7 @@ class RewrittenData:
                 withdraw_run_state(self._files, log_dir)
             raise StorageError(
                 log_dir,
-                f"the disk lacks data of {lost[0]}, because an earlier sync has failed. Restart the node before you "
+                f"some data of {lost[0]} is not on disk, because an earlier sync failed. Restart the node before you "
                 "reboot the machine: it then copies the data from the page cache",
             )
 
@@ -275,13 +275,13 @@ def _replace(files: Files, path: str, copy: str, ranges: Sequence[RangeChecksum]
 
     `write` creates and syncs the copy.
     """
-    logger.warning("The disk lacks data of %s, because a sync has failed. The file is replaced with a copy.", path)
+    logger.warning("Some data of %s is not on disk, because a sync failed; replacing the file with a copy.", path)
     try:
         with suppress(FileNotFoundError):
             files.remove(copy)
         write(copy)
         if not is_on_disk(files.open(copy), ranges):
-            raise OSError(errno.EIO, "the disk does not return the data that was copied", path)
+            raise OSError(errno.EIO, "the copy read back from the disk differs from the data written", path)
         _keep_modified_time(files, copy, files.modified_ms(path))
         files.rename(copy, path)
     except OSError as error:

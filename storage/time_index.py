@@ -59,9 +59,9 @@ class TimeIndex:
         if not timestamps:
             return
         if timestamps[0] < 0 or offsets[0] < 0 or any(map(operator.ge, timestamps, timestamps[1:])):
-            raise CorruptIndexError("the timestamps do not ascend")
+            raise CorruptIndexError("the timestamps are out of order")
         if any(map(operator.gt, offsets, offsets[1:])):
-            raise CorruptIndexError("the offsets do not ascend")
+            raise CorruptIndexError("the offsets are out of order")
 
     def encode(self) -> bytes:
         halves = array("i", self.timestamps.tobytes())

@@ -96,7 +96,7 @@ def decode(base_offset: int, data: bytes) -> TransactionIndex:
     for version, *fields in ENTRY.iter_unpack(data):
         entry = AbortedTransaction(*fields)
         if version != VERSION or entry.last_offset <= last_offset or entry.first_offset > entry.last_offset:
-            raise CorruptIndexError(f"version {version} {entry} after offset {last_offset}")
+            raise CorruptIndexError(f"invalid entry of version {version}: {entry} after offset {last_offset}")
         if not any(entry):
             raise CorruptIndexError("an entry has only zeros")
         last_offset = entry.last_offset

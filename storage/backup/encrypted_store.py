@@ -124,7 +124,7 @@ class EncryptedStore:
     def _open_cipher(self, key: str, start: memoryview) -> AESGCM:
         secret_id = read_secret_id(start)
         if secret_id is None:
-            raise CorruptObjectError(f"{key} is damaged, or is no encrypted object that this release can read")
+            raise CorruptObjectError(f"{key} is damaged, or is not an encrypted object that this release can read")
         check_secret_id(self._store, key, secret_id, self._secret_id)
         return self._derive_cipher(key, bytes(start[:HEADER_BYTES]))
 

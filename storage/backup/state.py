@@ -100,7 +100,7 @@ def _check_order(before: PointHeader | None, header: PointHeader) -> None:
         fits = (header.number, header.base, header.generation) == (before.number + 1, before.base, before.generation)
         fits = fits and header.base_time_ms in (0, _base_time_ms(before))
     if not fits:
-        raise BackupFormatError(f"{point_key(header.number)} does not continue the points before it")
+        raise BackupFormatError(f"{point_key(header.number)} is inconsistent with the preceding points")
 
 
 def _base_time_ms(header: PointHeader) -> int:

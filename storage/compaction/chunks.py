@@ -66,7 +66,7 @@ def read_chunks(
         room = buffer
         chunk = SegmentChunk(path, position, room[: file.pread_into(room[: end - position], position)])
         if len(chunk.data) < min(len(room), end - position):
-            raise chunk.corrupt("the file ends before the segment does")
+            raise chunk.corrupt("the segment file is shorter than expected")
         yield chunk
         if not chunk.at:
             size = int.from_bytes(chunk.data[8:LOG_OVERHEAD_BYTES], "big") + LOG_OVERHEAD_BYTES

@@ -198,13 +198,13 @@ def zeros(size: int) -> mmap.mmap:
 
 def _decode(batch: RecordBatch, records: Buffer) -> list[_DecodedRecord]:
     if batch.records_count < 0:
-        raise DecodeError(f"a batch of {batch.records_count} records")
+        raise DecodeError(f"invalid record count {batch.records_count} in a batch")
     view = memoryview(records)
     seen = []
     position, last_delta = 0, -1
     for offset_delta, timestamp_delta, key, value, _ in decode_records_pure(records, batch.records_count):
         if not last_delta < offset_delta <= batch.last_offset_delta:
-            raise DecodeError(f"offset delta {offset_delta} of a record behind {last_delta}")
+            raise DecodeError(f"invalid record offset delta {offset_delta} after {last_delta}")
         last_delta = offset_delta
         length, body = decode_varint(view, position)
         _, rest = decode_varlong(view, body + 1)

@@ -153,11 +153,11 @@ class BatchChain:
         is damaged.
         """
         if batch.base_offset < self.next_offset:
-            return _Problem(f"a batch with the offsets {batch.base_offset} to {batch.last_offset} is behind later ones")
+            return _Problem(f"a batch with offsets {batch.base_offset} to {batch.last_offset} is out of order")
         following = self._peek(self.position)
         following_offset = self._end_offset if following is None else following.base_offset
         if following_offset is not None and self.next_offset <= following_offset < batch.next_offset:
-            return _Problem(f"the offset {batch.base_offset} of a batch does not fit between those around it")
+            return _Problem(f"the base offset {batch.base_offset} of a batch conflicts with the adjacent batches")
         return batch
 
     def _is_epoch_in_order(
@@ -213,7 +213,7 @@ class BatchChain:
             if batch is None:
                 return self._read_large(position)
         except DecodeError:
-            return _Problem("no batch begins here")
+            return _Problem("invalid batch header")
         return self._validate(batch, position)
 
     def _next_chunk_bytes(self, start: int) -> int:
@@ -231,7 +231,7 @@ class BatchChain:
         if not batch.is_valid_crc():
             return _Problem("a batch does not match its checksum")
         if batch.last_offset_delta < 0:
-            return _Problem(f"a batch ends {-batch.last_offset_delta} offsets before it begins")
+            return _Problem(f"a batch has a negative last offset delta ({batch.last_offset_delta})")
         batch.position = position
         return batch
 
@@ -243,15 +243,15 @@ class BatchChain:
         """Reads a batch that is torn or larger than a chunk. It is loaded into memory only if its CRC matches."""
         remaining = self._size - position
         if len(self._chunk) < _PREFIX.size:
-            return _Problem(f"a torn batch: the file ends {remaining} bytes after its beginning", BatchFault.TORN)
+            return _Problem(f"an incomplete batch: only {remaining} bytes are present", BatchFault.TORN)
         size = _PREFIX.unpack_from(self._chunk)[1] + LOG_OVERHEAD_BYTES
         if size > remaining:
-            return _Problem(f"a torn batch: {remaining} of {size} bytes are there", BatchFault.TORN)
+            return _Problem(f"an incomplete batch: only {remaining} of {size} bytes are present", BatchFault.TORN)
         if not self._matches_checksum(position):
             return _Problem("a batch does not match its checksum")
         self._load(position, size)
         batch = read_batch(self._chunk, 0, len(self._chunk))
-        return _Problem("a batch changes while it is read") if batch is None else self._validate(batch, position)
+        return _Problem("a batch changed while it was being read") if batch is None else self._validate(batch, position)
 
     def _matches_checksum(self, position: int) -> bool:
         """Verifies the CRC of a candidate batch, one chunk at a time."""

@@ -19,14 +19,14 @@ class Evidence(Enum):
     DAMAGED_BYTES = "the batches are damaged"
     UNREADABLE = "the disk cannot read them"
     LOST_SEGMENT = "the segment file is missing or empty"
-    SHORTENED_SEGMENT = "the segment file has lost its end"
+    SHORTENED_SEGMENT = "the segment file is truncated"
     GAP = "the log skips them, and the topic is not compacted"
-    OTHER_EPOCH = "their leader epoch is not that of the checkpoint"
-    EARLIER_EPOCHS = "its first segments were gone when the node started"
+    OTHER_EPOCH = "their leader epoch does not match the checkpoint"
+    EARLIER_EPOCHS = "its first segments were missing when the node started"
     LATER_CHECKPOINT = "they were synced before the node crashed"
-    LOST_FOLDER = "its folder was gone after the node crashed"
-    LOST_START = "its first segments are gone, and it has no other replica"
-    LOST_END = "its last segments are gone, and it has no other replica"
+    LOST_FOLDER = "its folder was missing after the node crashed"
+    LOST_START = "its first segments are missing, and it has no other replica"
+    LOST_END = "its last segments are missing, and it has no other replica"
 
 
 class BatchFault(Enum):

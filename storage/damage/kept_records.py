@@ -94,7 +94,7 @@ def _check_space(log: Log, size: int) -> None:
     """
     total, free = log.space.measure()
     if total > 0 and size > free // 2:
-        raise DiskFullError(log.log_dir, f"the kept records have {size} bytes, more than half of the free space")
+        raise DiskFullError(log.log_dir, f"saving the records needs {size} bytes, more than half of the free space")
 
 
 def _write_segments(log: Log, ranges: Sequence[range], directory: str) -> None:

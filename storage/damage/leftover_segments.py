@@ -48,7 +48,7 @@ class LeftoverSearch:
         """Moves the leftovers away, and returns the names that stay in the folder. `clean_end` is the log's end offset
         if the node stopped cleanly, and otherwise None."""
         if clean_end is not None and (omitted := self._find_omitted(names, clean_end)):
-            self._set_aside(omitted, "the node did not have it when it stopped")
+            self._set_aside(omitted, "it was not part of the log at the last shutdown")
             names = self._files.list_dir(self._directory)
         return self._files.list_dir(self._directory) if self._set_covered_aside(names) else names
 
@@ -169,7 +169,7 @@ class LeftoverSearch:
             stem = f"{log_dir}/{LEFTOVER_PREFIX}{folder[-_FOLDER_CHARACTERS_MAX:]}-{name}"
             candidates = (f"{stem}.{number}" if number else stem for number in count())
             kept = next(each for each in candidates if not files.exists(each))
-            logger.warning("%s is moved to %s, because %s", path, kept, reason)
+            logger.warning("moving %s to %s, because %s", path, kept, reason)
             files.rename(path, kept)
         files.sync_dir(log_dir)
         files.sync_dir(self._directory)

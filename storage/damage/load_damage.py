@@ -64,7 +64,9 @@ class DamageSearch:
                 self._files, self._directory, names, synced.start, end, manifest.sizes
             )
         for each in self._shortened:
-            self.refuse_unless_repairable(f"{file_name(each, LOG)} ends before the last batch that its index names")
+            self.refuse_unless_repairable(
+                f"{file_name(each, LOG)} is truncated: its index points past the end of the file"
+            )
         if self._is_compacted and not is_clean:  # In other logs, readers and the scrubber notice any gap.
             from_offset = max(synced.start, synced.stop)
             self._outdated = find_outdated_segments(self._files, self._directory, names, from_offset)

@@ -44,7 +44,7 @@ def check_space_for_copy(space: DiskSpace, size: int) -> None:
     """Raises DiskFullError if a copy of this size would leave producers too little space."""
     usable = measure_space_for_copies(space)
     if usable is not None and size > usable:
-        raise DiskFullError(space.path, "too little space is free for a repaired copy")
+        raise DiskFullError(space.path, "not enough free disk space for a repaired copy")
 
 
 class SegmentCopy:

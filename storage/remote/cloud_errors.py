@@ -59,7 +59,7 @@ def translate(error: Exception, location: StoreLocation, action: str, source: st
         error_class = StoreUnavailableError if code in _RETRIABLE_CODES else StoreAccessError
         return error_class(prefix + _CREDENTIAL_PROBLEMS[code].format(source=source))
     if code in _INVALID_KEY_CODES:
-        return InvalidKeyError(f"{prefix}{server} refuses the name as too long or invalid ({code}): cannot {action}")
+        return InvalidKeyError(f"{prefix}{server} rejected the name as too long or invalid ({code}): cannot {action}")
     if code in _ARCHIVED_CODES:
         return ObjectArchivedError(
             f"{prefix}cannot {action}: it is archived ({code}); retrieve it, and remove the lifecycle rule"
@@ -89,15 +89,15 @@ def translate(error: Exception, location: StoreLocation, action: str, source: st
 
 def _network_cause(text: str, server: str) -> str | None:
     if "ConnectionRefused" in text:
-        return f"{server} refuses the connection"
+        return f"{server} refused the connection"
     if "dns error" in text:
         return f"the host name of {server} cannot be resolved"
     if "InvalidCertificate" in text:
-        return f"the TLS certificate of {server} is not trusted; SSL_CERT_FILE may name its CA"
+        return f"the TLS certificate of {server} is not trusted; set SSL_CERT_FILE to its CA certificate"
     if "InvalidContentType" in text:
         return f"{server} does not use TLS"
     if "TimedOut" in text or "Timeout" in text:
-        return f"{server} does not respond in time"
+        return f"{server} did not respond in time"
     if re.search("ConnectionReset|IncompleteMessage|BrokenPipe|UnexpectedEof|IncompleteBody", text):
         return f"{server} closed the connection"
     return None

@@ -333,7 +333,7 @@ def _read_json(path: str) -> Any:
 
 def _open_azure(location: StoreLocation, endpoint: str | None, source: CredentialSource, options: Any) -> AzureStore:
     if location.account is None and not os.environ.get("AZURE_STORAGE_ACCOUNT_NAME"):
-        raise StoreAccessError(f"{location}: name the storage account with ?account= or AZURE_STORAGE_ACCOUNT_NAME")
+        raise StoreAccessError(f"{location}: set the storage account with ?account= or AZURE_STORAGE_ACCOUNT_NAME")
     config = _present(
         endpoint=endpoint, account_name=location.account, account_key=location.secret_key, sas_key=location.token
     )

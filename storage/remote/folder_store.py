@@ -190,7 +190,7 @@ class FolderStore:
                 if verb == "read":
                     raise ObjectNotFoundError(f"{path} does not exist") from None
             if error.errno == errno.ENAMETOOLONG:
-                raise InvalidKeyError(f"the file system refuses the name as too long: cannot {verb} {path}") from None
+                raise InvalidKeyError(f"the file system rejected the name as too long: cannot {verb} {path}") from None
             if error.errno in (errno.ENOSPC, errno.EDQUOT):
                 raise StoreFullError(f"cannot {verb} {path}: the store is full ({error.strerror})") from None
             kind = StoreAccessError if error.errno in _ACCESS_ERRORS else StoreUnavailableError

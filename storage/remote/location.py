@@ -83,11 +83,11 @@ def parse_url(url: str) -> StoreLocation:
         return StoreLocation("file", os.path.normpath(path))
     if "@" in parts.netloc or ":" in parts.netloc:
         raise InvalidLocationError(
-            f"only the bucket's name follows {parts.scheme}://; give a server as ?endpoint=http://host:port, "
+            f"only a bucket name may follow {parts.scheme}://; set the server with ?endpoint=http://host:port, "
             "and credentials in the environment"
         )
     if not parts.netloc:
-        raise InvalidLocationError(f"the URL names no bucket; expected {parts.scheme}://bucket/prefix")
+        raise InvalidLocationError(f"the URL has no bucket name; expected {parts.scheme}://bucket/prefix")
     prefix = path.strip("/")
     return StoreLocation(parts.scheme, parts.netloc, prefix and prefix + "/", **options)
 
@@ -98,7 +98,7 @@ def _parse_options(scheme: str, query: str) -> dict[str, Any]:
     for name, value in parse_qsl(query, keep_blank_values=True):
         if name not in known:
             raise InvalidLocationError(
-                f"{scheme}:// has no option {name!r}" + (f"; it has {', '.join(known)}" if known else "")
+                f"{scheme}:// has no option {name!r}" + (f"; valid options: {', '.join(known)}" if known else "")
             )
         if not value:
             raise InvalidLocationError(f"the option {name} has no value")

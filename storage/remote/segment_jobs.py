@@ -325,7 +325,7 @@ class CheckStore:
         store.put(self.key, (content,))
         try:
             if store.get(self.key) != content:
-                raise StoreAccessError(f"the store returns other bytes for {self.key} than were written")
+                raise StoreAccessError(f"the data read back from {self.key} differs from the data written")
         except ObjectNotFoundError:
             return None  # A node with the same id, of another cluster on this prefix, has deleted it.
         try:

@@ -74,7 +74,7 @@ def test_one_recovery_gets_past_errors_that_no_process_has_seen(tmp_path, kind, 
         segments = {each: each.read_bytes() for each in folder.glob("*.log")}
         fail_background_writes(disk, folder.iterdir())
         Log.open(DiskFiles(), str(folder), TP, log.config, now_ms=NOW).close(NOW)
-        assert "An earlier write of" in caplog.text
+        assert "An earlier write to" in caplog.text
         expected = {each: each.read_bytes() for each in folder.iterdir()} | segments
         disk.remount()
         assert {each: each.read_bytes() for each in expected} == expected

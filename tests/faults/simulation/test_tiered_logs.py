@@ -163,7 +163,7 @@ def test_followers_neither_learn_nor_take_a_later_start():
         assert [await cluster.list_offset(each, follower.id) for each in (-2, -4)] == [START, LOCAL_START]
         replica = cluster.replica(follower)
         replica.learn(END, END)  # A leader of an earlier release reports its local start.
-        with pytest.raises(ApiError, match="it is tiered"):
+        with pytest.raises(ApiError, match="the log is tiered"):
             await replica.truncate_as_follower(END + 10, replica.state.leader_epoch, is_whole=True)
         await cluster.stop(*cluster.machines)
         assert cluster.stored_starts() == {(START, START)}

@@ -48,5 +48,5 @@ def test_s3_is_a_store_and_each_mistake_has_its_own_message(tmp_path):
             keys(open_store(replace(location, access_key_id=None, secret_key=None, credentials_file=str(file)))) == []
         )
 
-    with pytest.raises(StoreUnavailableError, match=f"cannot read k: {server.endpoint} refuses the connection$"):
+    with pytest.raises(StoreUnavailableError, match=f"cannot read k: {server.endpoint} refused the connection$"):
         open_store(location).get("k")

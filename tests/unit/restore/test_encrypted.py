@@ -112,7 +112,7 @@ def test_a_point_of_another_backup_with_the_same_secret_is_refused(number, monke
     objects = build(SECRET)
     monkeypatch.setattr(backups, "START_MS", backups.START_MS + 1)
     objects[point_key(number)] = build(SECRET)[point_key(number)]
-    with pytest.raises(RestoreError, match="does not continue the points before it"):
+    with pytest.raises(RestoreError, match="is inconsistent with the preceding points"):
         restore_skipping_damage(store_with(objects))
 
 

@@ -187,7 +187,7 @@ class TestLogs:
         made = directories(files)
         assert made.all_logs() == []
         assert made.stray_directories == [f"{A}/{stray}"]
-        assert "no-number-x is not a log" in caplog.text
+        assert "no-number-x: not a partition directory" in caplog.text
         assert run_to_completion(made.take_deletions(NOW)) == []
         assert {*others, stray} <= {*files.list_dir(A)}
 

@@ -547,7 +547,7 @@ def test_end_of_a_synced_segment_missing() -> None:
     files.kill()
     data = files.read_bytes(second.path())
     files.write_bytes(second.path(), data[: len(data) // 11 * 3])
-    with pytest.raises(CorruptLogError, match="end is missing"):
+    with pytest.raises(CorruptLogError, match=r"offsets \d+ to \d+ are missing"):
         open_log(files, SMALL, recovery_point=second.base_offset + 10)
 
 
@@ -557,7 +557,7 @@ def test_a_recovery_that_is_given_up_begins_again() -> None:
     files.kill()
     given_up = OpenSegments()
     given_up.is_given_up = True
-    with pytest.raises(TransientStorageError, match="the node stops"):
+    with pytest.raises(TransientStorageError, match="the node is shutting down"):
         open_log(files, SMALL, open_segments=given_up)
     files.kill()
     assert described(open_log(files, SMALL)) == expected

@@ -163,7 +163,7 @@ def test_a_file_system_without_o_direct_is_read_through_the_cache(refusing, tmp_
 def test_a_copy_that_does_not_read_back_is_an_error_and_replaces_nothing(monkeypatch):
     files, expected = after_failed_sync()
     monkeypatch.setattr(rewrite, "copy_range", lambda _, __, path, **___: files.write_bytes(path, b"other"))
-    with pytest.raises(OSError, match="does not return the data"):
+    with pytest.raises(OSError, match="differs from the data written"):
         open_log(files, recovery_point=2)
     assert files.read_bytes(SEGMENT) == expected[SEGMENT] and not files.exists(f"{SEGMENT}.cleaned")
 
@@ -297,7 +297,7 @@ def test_a_mismatch_in_the_first_flush_fails_it_and_the_next_start_copies(path, 
     files, expected = after_failed_sync(path, synced=synced)
     files.write_bytes(f"/data/{RUN_STATE}", b"")
     log = load_directory(files).logs[TP]
-    with pytest.raises(StorageError, match=f"lacks data of {path}.*Restart the node"):
+    with pytest.raises(StorageError, match=f"{path} is not on disk.*Restart the node"):
         log.flush(NOW)
     assert log.recovery_point == 0
     files.kill()
@@ -309,7 +309,7 @@ def test_the_first_flush_notices_pages_that_were_evicted_since_the_start():
     files, _ = after_failed_sync()
     log = open_log(files, recovery_point=2, check_budget=CheckBudget(0))
     files.tamper(SEGMENT, files.durable_bytes(SEGMENT).ljust(5 * len(SMALL), b"\0"))
-    with pytest.raises(StorageError, match="lacks data"):
+    with pytest.raises(StorageError, match="is not on disk"):
         log.flush(NOW)
 
 
@@ -322,7 +322,7 @@ def test_a_clean_stop_without_new_batches_checks_the_small_files():
     with pytest.raises(StorageError):
         log.close(NOW)
     files.kill()
-    with pytest.raises(StorageError, match=r"lacks data of .*snapshot"):
+    with pytest.raises(StorageError, match=r"snapshot is not on disk"):
         open_log(files, recovery_point=1, check_budget=CheckBudget(0)).close(NOW)
 
 
@@ -368,7 +368,7 @@ def test_a_truncation_does_not_hide_a_mismatch_before_it():
     files, _ = after_failed_sync()
     log = open_log(files, recovery_point=2, check_budget=CheckBudget(0))
     log.truncate_to(3, NOW)
-    with pytest.raises(StorageError, match="lacks data"):
+    with pytest.raises(StorageError, match="is not on disk"):
         log.flush(NOW)
 
 

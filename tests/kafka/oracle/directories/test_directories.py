@@ -100,7 +100,7 @@ def test_every_record_is_served(
         assert (history.seen(node.bootstrap, TOPICS), history.committed(node.bootstrap)) == expected
         produce(node.bootstrap, "new", [b"from us"])
         assert node.stop() == 0
-        assert "cutting off" not in node.log_text() and "ERROR" not in node.log_text()
+        assert ", truncating " not in node.log_text() and "ERROR" not in node.log_text()
         assert_sound(brought.data)
     finally:
         node.kill()

@@ -178,7 +178,7 @@ def test_directories_of_two_nodes() -> None:
     format_directory(files, OTHER, node_id=2)
     ((kind, path, problem),) = told(files, DATA, OTHER)
     assert (kind, path) == (FindingKind.DAMAGE, f"{OTHER}/meta.properties")
-    assert "belongs to node 2, this is node 1" in problem
+    assert "belongs to node 2, but this is node 1" in problem
 
 
 def test_a_file_full_of_rubbish_does_not_fill_the_screen() -> None:

@@ -96,5 +96,5 @@ def test_replay_gives_every_state_back_and_refuses_a_gap():
         points.append(decode_point(point_key(number), encode_point(incremental_point(before, state))))
         assert replay(points).partitions == state.partitions
     for broken in (points[1:], points[:5] + points[6:]):
-        with pytest.raises(BackupFormatError, match="does not continue"):
+        with pytest.raises(BackupFormatError, match="inconsistent with the preceding points"):
             replay(broken)

@@ -134,7 +134,7 @@ def keep_two_batches(files):
 def test_a_log_with_a_shortened_segment_is_not_opened(indexed):
     keep_two_batches(indexed)
     for _ in range(2):
-        with pytest.raises(CorruptLogError, match=rf"{0:020d}.log ends before the last batch.*fsck --repair"):
+        with pytest.raises(CorruptLogError, match=rf"{0:020d}.log is truncated.*fsck --repair"):
             open_log(indexed, clean_shutdown=True)
     found = LogCheck(indexed, DIRECTORY, LogState(is_clean=True), Findings([].append)).run().incomplete
     assert plan_salvage(indexed, DIRECTORY, 5, is_end_exact=True, incomplete=found).lost == [(2, 3)]

@@ -116,7 +116,7 @@ def test_a_sas_in_the_settings_is_sent_although_the_environment_has_a_key(server
 
 def test_a_silent_server_is_a_retriable_error(server, tmp_path):
     server.script = [(SILENCE, "")] * 10
-    with pytest.raises(StoreUnavailableError, match="does not respond in time"):
+    with pytest.raises(StoreUnavailableError, match="did not respond in time"):
         open_store(replace(location_of("s3", server, tmp_path), timeout_s=0.05)).get("key")
 
 
@@ -162,7 +162,7 @@ def test_an_upload_may_take_longer_than_the_timeout(server, tmp_path):
 
 def test_a_name_that_the_store_refuses_is_reported_and_needs_no_deletion(server, tmp_path):
     store, server.script = open_store(location_of("s3", server, tmp_path)), [(400, "XMinioInvalidObjectName")] * 2
-    with pytest.raises(StoreAccessError, match="refuses the name as too long or invalid"):
+    with pytest.raises(StoreAccessError, match="rejected the name as too long or invalid"):
         store.put("key", [b"x"])
     store.delete(["key"])
     assert [method for method, *_ in server.requests] == ["PUT", "DELETE"]

@@ -53,7 +53,7 @@ def test_store_urls_are_parsed(url, expected):
     [
         ("bucket/prefix", "expected a URL such as s3://"),
         ("https://bucket", "expected a URL such as s3://"),
-        ("s3:///prefix", "names no bucket"),
+        ("s3:///prefix", "has no bucket name"),
         ("s3://id:SECRET@bucket", "credentials in the environment"),
         ("s3://localhost:9000/bucket", r"\?endpoint="),
         ("s3://b?secret_key=SECRET", "no option 'secret_key'"),
