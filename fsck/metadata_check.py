@@ -161,7 +161,7 @@ class _MetadataCheck:
         self._learn_voters(snapshot.control_records)
         self._known_up_to = snapshot_id.offset
         if not isinstance(snapshot.control_records[-1].message, SnapshotFooterRecord):
-            self._findings.add(FindingKind.DAMAGE, path, "it has lost its end", FROM_OTHERS)
+            self._findings.add(FindingKind.DAMAGE, path, "it is truncated", FROM_OTHERS)
 
     # other files
 

@@ -205,7 +205,7 @@ class LogCheck:
                 self._incomplete.add(base_offset)
                 path, problem = (
                     f"{directory}/{base_offset:020d}{LOG}",
-                    "it ends before the last batch that its index names",
+                    "it is truncated: its index points past the end of the file",
                 )
                 findings.add(FindingKind.DAMAGE, path, problem, SCRUB_OR_REPAIR, offset=base_offset)
         foreign = foreign_among(names)
@@ -329,7 +329,7 @@ class LogCheck:
         if next_offset > base_offset:
             problem = f"it begins at offset {base_offset}, though the segment before ends at {next_offset}"
         elif next_offset < base_offset and may_be_cut and self._is_marked_unsealed(segment):
-            problem = f"the segment before has lost its end, offsets {next_offset} to {base_offset - 1}"
+            problem = f"the previous segment is truncated, and lacks offsets {next_offset} to {base_offset - 1}"
         else:
             return
         if may_be_cut:

@@ -123,7 +123,7 @@ def without_last_batch(data: bytes) -> bytes:
             SNAPSHOT,
             "is damaged at byte",
         ),
-        (change(SNAPSHOT, without_last_batch), FindingKind.DAMAGE, SNAPSHOT, "lost its end"),
+        (change(SNAPSHOT, without_last_batch), FindingKind.DAMAGE, SNAPSHOT, "is truncated"),
         (
             change(AFTER_SNAPSHOT, of_a_newer_release),
             FindingKind.DAMAGE,
