@@ -63,11 +63,14 @@ class LaunchSpec(msgspec.Struct):
     base_path: str
     key: str
     advertised: list[tuple[str, int]] = []
-    """The address that the node advertises for the listener which `client` uses."""
-    client_addresses: list[tuple[str, int]] = []
-    """The advertised addresses of the node's listeners that use the same security protocol as the `client` properties.
+    """The advertised address of the node's listener to which the gateway connects.
 
-    The preferred address comes first.
+    When metadata names this address, the gateway connects to the bootstrap address in `client` instead.
+    """
+    client_addresses: list[tuple[str, int]] = []
+    """The advertised addresses that the console may suggest to its users, the preferred one first.
+
+    Only listeners with the same security protocol as `client` are included.
     """
     is_generated: bool = False
     """Whether `barnabas init` or `join` has set up the node."""

@@ -43,9 +43,9 @@ def check_leader_request(quorum: Quorum, epoch: int) -> ErrorCode:
 
 
 def is_intended_here(quorum: Quorum, key: ReplicaKey) -> bool:
-    """Whether `key`, the receiver that a request names, is this node with its directory.
+    """Whether a request that is addressed to `key` is meant for this node.
 
-    A negative node id matches any receiver.
+    The node id must match, and so must the directory id if `key` has one. A negative node id matches every node.
     """
     return key.id < 0 or (key.id == quorum.config.node_id and key.matches(quorum.config.replica_key))
 

@@ -23,8 +23,9 @@ from raft.voters import Membership
 
 
 def check_truncation(config: QuorumConfig, leader_id: int | None, offset: int, high_watermark: int) -> None:
-    """Raises QuorumInvariantError if truncating the log to `offset`, as the leader demands, would drop committed
-    records.
+    """Raises QuorumInvariantError if truncating the log to `offset` would drop committed records.
+
+    A follower calls this before it truncates its log to match the leader's.
     """
     committed_offset = max(high_watermark, config.stored_committed_offset)
     if offset >= committed_offset:
@@ -36,10 +37,11 @@ def check_truncation(config: QuorumConfig, leader_id: int | None, offset: int, h
 
 
 def check_same_history(config: QuorumConfig, leader_id: int, end_offset: int, leader_offset: int) -> None:
-    """Raises QuorumInvariantError if this node's log and the leader's belong to different metadata histories.
+    """Raises QuorumInvariantError if this node's metadata log is from a different history than the leader's.
 
-    Each run of `barnabas keep-history` starts a new history. If this node adopted the leader's metadata, the data in
-    its partitions would no longer match that metadata.
+    When the controllers' logs have diverged, the operator picks one with `barnabas keep-history`, and that starts a new
+    history. A node from another history must not follow the leader, because its partition data would not match the
+    leader's metadata.
     """
     if end_offset == 0 or is_same_history(end_offset, leader_offset):
         return

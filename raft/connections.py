@@ -74,7 +74,7 @@ class RequestManager:
     def set_voters(self, voters: Sequence[Node]) -> None:
         """Sets the voters to contact in addition to the bootstrap servers.
 
-        They are needed because all bootstrap servers may have been retired.
+        This lets the node find the leader even after all its bootstrap servers have been retired.
         """
         self._voters = voters
 
@@ -126,7 +126,11 @@ class RequestManager:
         return connection is not None and connection.state is _State.AWAITING_RESPONSE and connection.is_over(now_ms)
 
     def ready_at(self, node: Node, now_ms: float) -> float:
-        """Returns the time from which the next request may be sent to the node. A response can make that earlier."""
+        """Returns the time at which the next request may be sent to `node`.
+
+        If a request is in flight, this is the time at which it times out. The node is ready sooner if the response
+        arrives.
+        """
         connection = self._connections.get(node.id)
         return now_ms if connection is None else max(now_ms, connection.until_ms)
 
@@ -149,7 +153,10 @@ class RequestManager:
         return next((node for node in servers if self.is_ready(node, now_ms)), None)
 
     def bootstrap_server_at(self, now_ms: float) -> float:
-        """Returns the time from which a request may be sent to a bootstrap server. A response can make that earlier."""
+        """Returns the time at which the next request may be sent to a bootstrap server.
+
+        If a request is in flight, a server may be ready sooner, once the response arrives.
+        """
         servers = self._list_servers()
         if not servers:
             return INFINITY

@@ -148,8 +148,9 @@ def on_control_records(quorum: Quorum, records: Iterable[ControlRecord]) -> None
 
 
 def on_fresh_record(quorum: Quorum, written_ms: int) -> None:
-    """Reports clock skew if the timestamp of a record that the leader has just written is far from this
-    node's clock.
+    """Logs clock skew if this node's clock differs too much from the leader's.
+
+    `written_ms` is the timestamp of a record that the leader has just written, and so approximates the leader's clock.
     """
     ahead_s = (written_ms - quorum.now.wall_ms) / 1000
     if abs(ahead_s) <= CLOCK_TOLERANCE_S:

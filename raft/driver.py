@@ -194,9 +194,9 @@ class RaftDriver:
         self._timer_at_ms = INFINITY
         self._cleaner: asyncio.TimerHandle | None = None
         self._unawaited: set[int] = set()
-        """The base offsets of the uncommitted batches that no request waits for, which need no immediate sync.
+        """The base offsets of the uncommitted batches that do not need an immediate sync.
 
-        These batches are the NoOpRecords of an idle controller in a quorum of one.
+        These are the NoOpRecords that an idle controller writes in a quorum of one. No request waits for them.
         """
         # For metrics: entries appended as leader, and their commit latency.
         self._uncommitted: deque[tuple[int, float]] = deque()
@@ -249,8 +249,8 @@ class RaftDriver:
     async def close(self, timeout_ms: float | None = None, nobody_left: asyncio.Future[None] | None = None) -> None:
         """Hands over leadership if possible, syncs the log, and stops the driver.
 
-        After a fatal error, the handover and the sync are skipped. `nobody_left` is a future that completes when no
-        other voter is left to take over. The driver then stops waiting for a handover.
+        After a fatal error, the handover and the sync are skipped. The caller can end the wait for a new leader early
+        by completing the future `nobody_left`, when no other voter is left to take over.
         """
         if self._is_closed:
             return
@@ -777,11 +777,11 @@ class RaftDriver:
         return self._started.synced_offset
 
     def _store_committed_offset(self) -> None:
-        """Stores the committed offset on disk, so that later runs refuse to truncate below it.
+        """Stores the committed offset on disk, so that this node refuses to truncate below it after a restart.
 
-        In an idle quorum with a single voter, the stored offset stops before the NoOpRecords at the end of the log.
-        Losing those records changes no metadata. And a copy of the running node's directory can easily lack the newest
-        of them.
+        On an idle sole voter, the stored offset does not cover the NoOpRecords at the end of the log. A copy of the
+        running node's directory can easily lack the newest of these records. Their loss should not count as an error,
+        because they change no metadata.
         """
         quorum = self._started
         if not quorum.installing:
@@ -857,10 +857,10 @@ class RaftDriver:
             self._spawn(self._send_cold_records(effect, found))
 
     def _has_wrong_epoch(self, effect: SendRecords, records: Buffer) -> bool:
-        """Whether a committed batch that is about to be sent has a damaged leader epoch.
+        """Whether the leader epoch field is corrupt in a committed batch that is about to be sent.
 
-        The batch CRC does not cover the epoch, so it is compared with the log's epoch history. Without this check, the
-        receiver would apply the damaged batch, and then find that its committed log diverges from the leader's.
+        The batch's CRC does not cover this field, so the field is checked against the log's list of epochs. A follower
+        would accept the corrupt batch, and later find that its committed log diverges from the leader's.
         """
         ends = {}
         if effect.start_offset < self._committed_offset:

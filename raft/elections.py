@@ -256,8 +256,9 @@ def on_end_quorum_epoch_request(quorum: Quorum, event: RequestArrived, request: 
 def _election_backoff_ms(quorum: Quorum, candidates: Sequence[ReplicaKey]) -> float:
     """Returns how long this node waits before it starts an election, after the leader has resigned.
 
-    `candidates` are the leader's preferred successors, the one with the most complete log first. The first starts
-    immediately, and each further one waits twice as long as the one before, so that the most complete log wins.
+    `candidates` are the leader's preferred successors, starting with the one that has the most complete log. The first
+    candidate does not wait. From the second on, the wait doubles with each position. So the most complete log is likely
+    to win.
     """
     position = next((i for i, key in enumerate(candidates) if key.matches(quorum.config.replica_key)), len(candidates))
     maximum_ms = quorum.config.election_backoff_max_ms
@@ -324,13 +325,13 @@ def on_request_failed(quorum: Quorum, event: ResponseArrived) -> None:
 
 
 def _on_refused(quorum: Quorum, node_id: int) -> None:
-    """Starts an election early if the leader refuses connections, because its process is then probably gone.
+    """Brings the next election forward if the leader refuses connections, which suggests that its process has died.
 
-    Kafka waits for the whole fetch timeout instead. That is not necessary: even if the leader's process restarts, it is
-    no longer the leader. So this voter stops waiting for it, and may grant pre-votes to others.
+    Kafka waits for the whole fetch timeout in this case. Waiting gains nothing, because a leader that restarts is no
+    longer the leader. From now on, this voter may also grant pre-votes to others.
 
-    The refusal may also come from a firewall, while the other voters still reach the leader. They then deny the
-    pre-vote, and after a few tries this voter waits for the timeout, as in Kafka.
+    The leader may still be alive, behind a firewall that blocks only this voter. The other voters then reject this
+    voter's pre-vote. After a few tries, it falls back to waiting for the fetch timeout.
     """
     follower = quorum.state
     if not isinstance(follower, Follower) or follower.leader_id != node_id:

@@ -59,14 +59,14 @@ class QuorumConfig(msgspec.Struct, frozen=True):
     retry_backoff_ms: int = 20
     auto_join: bool = False
     lost_end: OffsetAndEpoch | None = None
-    """Where the log ended before it lost records through damage.
+    """The offset and epoch at which the log ended before corruption cost it some records.
 
-    None if it lost no records, and UNKNOWN_END if the old end is unknown.
+    None if the log has lost no records. UNKNOWN_END if it has lost records, but its former end is unknown.
     """
     stored_committed_offset: int = 0
-    """A lower bound of the committed offset, which an earlier run stored on disk.
+    """The committed offset that this node stored on disk before its last restart. The true offset may be higher.
 
-    The log is never truncated below this offset. It is not used as the high watermark, however.
+    The log is never truncated below this offset. The value is not used to initialize the high watermark.
     """
     may_create_cluster: bool = True  # if not, an empty log starts no election before `NewClusterAllowed`
 
@@ -143,10 +143,10 @@ class SnapshotCreated(msgspec.Struct, frozen=True):
 
 
 class IdleEndReleased(msgspec.Struct, frozen=True):
-    """Event: the records from `offset` on may be truncated, although they were once committed.
+    """Event: the records from `offset` on may be truncated, although they were committed.
 
-    This answers a `ReleaseIdleEnd` effect. The records change no metadata, and the committed offset on disk no longer
-    covers them.
+    The driver sends this in reply to a `ReleaseIdleEnd` effect. It has checked that the records change no metadata, and
+    has lowered the committed offset on disk accordingly.
     """
 
     offset: int
@@ -256,10 +256,11 @@ class SyncLog(msgspec.Struct, frozen=True):
 
 
 class ReleaseIdleEnd(msgspec.Struct, frozen=True):
-    """Effect: check whether the records from `offset` on, which the leader lacks, can be truncated safely.
+    """Effect: check whether this node may truncate its log to `offset`, although that drops committed records.
 
-    The check is needed because some of these records were known to be committed before this node's last restart. If
-    they change no metadata, an `IdleEndReleased` event follows. Otherwise the member stops.
+    The leader lacks the records from `offset` on, but this node had stored some of them as committed before its last
+    restart. If the records change no metadata, as with NoOpRecords, an `IdleEndReleased` event follows. Otherwise this
+    node stops.
     """
 
     offset: int
@@ -282,8 +283,9 @@ class AdvanceHighWatermark(msgspec.Struct, frozen=True):
 class ChangeLeader(msgspec.Struct, frozen=True):
     """Effect: notify the listeners of a new leader or epoch.
 
-    `start_offset` is the epoch's first offset, and is set only if this node is the leader. In that case, each listener
-    is notified only after it has read past that offset. It has then seen all records of earlier epochs.
+    If this node is the new leader, `start_offset` is the first offset of its epoch. A listener is then notified only
+    after it has read past that offset, so that it has seen all records of earlier epochs. On other nodes,
+    `start_offset` is not set.
     """
 
     leader_id: int | None

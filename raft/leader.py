@@ -97,7 +97,7 @@ class Leader:
     voted_key: None = field(default=None, init=False)
     _fetched_voters: set[int] = field(default_factory=set)
     _directories: dict[int, tuple[Uuid | None, Uuid | None]] = field(default_factory=dict)
-    """The last two distinct directory ids with which each node id has fetched, the newer one first."""
+    """For each node id, the last two different directory ids seen in its fetches, as (newer, older)."""
 
     @property
     def leader_id(self) -> int:

@@ -60,10 +60,11 @@ class LogOutline:
     epochs: list[EpochStart] = field(default_factory=list)
     snapshots: list[OffsetAndEpoch] = field(default_factory=list)
     first_checksums: dict[int, int] = field(default_factory=dict, compare=False)
-    """The CRC of the first batch of each recent epoch, by epoch.
+    """Maps each recent leader epoch to the CRC of its first batch.
 
-    If most voters were restored from old disks, a second election can reuse an epoch number. The CRC tells the two
-    elections apart, because it covers the leader's id and a timestamp.
+    If most voters are restored from old disks, they can elect a leader in an epoch that was already used. Two logs then
+    have different records under the same epoch number. The CRC reveals this, because the first batch contains the
+    leader's id and a timestamp.
     """
 
     @property
@@ -146,7 +147,8 @@ class LogOutline:
     def truncation_offset(self, divergence: OffsetAndEpoch) -> int:
         """Returns the offset to which this follower must truncate its log.
 
-        `divergence` is from the leader's fetch response: the two logs differ from there on, or from an earlier offset.
+        `divergence` is the diverging epoch and its end offset, from the leader's fetch response. The result may be
+        lower than that offset, because the epoch may end earlier in this follower's log.
         """
         if divergence.epoch == 0:
             return min(divergence.offset, self.end_offset)
@@ -317,10 +319,10 @@ class ReplicatedLog(Protocol):
         ...
 
     def release_idle_end(self, offset: int) -> bool:
-        """Allows truncating the log to `offset`, if all records from there on are readable and change no metadata.
+        """Prepares to truncate committed records from `offset` on, and returns whether that is allowed.
 
-        Returns whether the truncation is allowed. If it is, the committed offset on disk and the snapshots no longer
-        cover those records. This waits for the disk.
+        It is allowed only if all these records are readable and change no metadata, as with NoOpRecords. The committed
+        offset on disk and the snapshots are then adjusted to exclude the records. This waits for the disk.
         """
         ...
 

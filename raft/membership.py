@@ -38,9 +38,9 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 EPOCH_LEAP: Final = 1000
-"""How far the last surviving voter raises its epoch when it is forced to become the only voter.
+"""How much a voter adds to its epoch when all other voters are lost, and it is forced to continue alone.
 
-The new epoch must be above any epoch that the lost voters may have reached without it.
+The lost voters may have held elections that this voter missed. Its new epoch must be above all of theirs.
 """
 
 
@@ -396,8 +396,9 @@ def maybe_update_voter(quorum: Quorum, follower: Follower) -> float | None:
 def maybe_join(quorum: Quorum, follower: Follower) -> float | None:
     """Asks the leader to make this node a voter, if `controller.quorum.auto.join.enable` is set.
 
-    The voter set may have a voter with this node's id but another directory id. This node then first asks to remove
-    that voter. But if that voter was added to replace this node, this node does nothing.
+    The voter set may already have an entry with this node's id but another directory id, for example from a former
+    disk. This node then first asks the leader to remove that entry. But if the entry belongs to a node that has
+    replaced this one, no request is sent.
     """
     config = quorum.config
     is_due = (
@@ -479,10 +480,10 @@ def on_remove_voter_response(quorum: Quorum, response: RemoveRaftVoterResponse) 
 
 
 def _on_join_response(code: int, expected: tuple[ErrorCode, ...]) -> bool:
-    """Handles the leader's response to this node's automatic request to join the voters.
+    """Handles the leader's response to this node's automatic request to become a voter.
 
-    Returns False, to back off, after an error that is not in `expected`. After an expected error, such as a busy
-    leader, this node asks again in the next period.
+    `expected` lists the errors that are normal, such as a busy leader. After one of those, this node simply asks again
+    later. Any other error makes this return False, which tells the caller to back off.
     """
     error = error_code(code)
     if error == ErrorCode.NONE or error in expected:

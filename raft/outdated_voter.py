@@ -1,11 +1,14 @@
-"""Stops a node that wrongly believes it is the only voter, because its disk was restored from before the quorum grew.
+"""Stops a node that wrongly believes it is the only voter.
 
-A sole voter needs no votes and may know no other node's address, so it would never notice by itself. The other voters
-therefore add their committed voter set to each request, with an offset at which that set is in force. The sole voter
-stops if that offset is later than the offset at which it became the only voter.
+This happens if its disk is restored from a time before the quorum grew. A sole voter needs no votes and may know no
+other node's address, so it would never notice by itself.
 
-There are no false alarms. A removed voter sends an earlier offset, and a voter whose addition is unfinished is not in a
-committed set. Apache Kafka has no counterpart.
+Each voter therefore adds two things to its requests: its committed voter set, and a log offset at which that set
+applies. A sole voter compares this offset with the offset at which it became the only voter. If the request's offset is
+higher, the quorum has grown since, and the sole voter stops.
+
+A real sole voter is never stopped. A voter that was removed sends a lower offset, and a voter that is still being added
+is not yet in a committed set. Apache Kafka has no counterpart.
 """
 
 from __future__ import annotations

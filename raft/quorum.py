@@ -193,9 +193,11 @@ class Quorum:
     def may_start_election(self) -> bool:
         """Whether this node may start an election.
 
-        A voter may. A removed voter may too, until it knows that its removal is committed. It may be the only node that
-        has the record of its removal, and then no other log is complete enough to win. Kafka does not allow this, so
-        its quorum never elects a leader again in that case.
+        Every voter may. So may a removed voter, until it knows that its removal is committed.
+
+        The removed voter may be the only node that has the record of its removal. Its log is then the longest, so no
+        other node can win an election. Kafka does not let a removed voter run, so its quorum stays without a leader in
+        that case.
         """
         if self.lost_end is not None or (not self._may_create_cluster and self.outline.end_offset == 0):
             return False
@@ -203,9 +205,10 @@ class Quorum:
 
     @property
     def must_sync_before_fetch(self) -> bool:
-        """Whether the log must be synced before each fetch.
+        """Whether this node must sync its log before each fetch.
 
-        It must if a leader may count this node's fetch offset towards the high watermark.
+        That is required if the leader may count this node as a voter, because the leader takes a voter's fetch offset
+        as proof that the earlier records are durable.
         """
         return self.config.can_become_voter or self.is_voter
 
@@ -335,9 +338,9 @@ class Quorum:
         self.emit(SendResponse(request_id, message))
 
     def send(self, node: Node, make: Callable[[], Message]) -> float:
-        """Sends a request to a node, unless another request to it is in flight or it is in backoff.
+        """Sends the request that `make` builds, unless `node` already has a request in flight or is in backoff.
 
-        Returns the time at which to try again; a response can make that earlier.
+        Returns the time at which to call this again. The node may be ready sooner, if its response arrives.
         """
         if self.connections.is_ready(node, self.now.ms):
             request = second_quorum.add_known_voters(self, make())
@@ -361,8 +364,8 @@ class Quorum:
     def _drop_superseded_persist(self) -> None:
         """Drops the last queued PersistElection effect, because a newer one is about to replace it.
 
-        The effect is kept if other I/O is queued after it. This saves a disk write: a sole voter goes from candidate to
-        leader in one step, and so writes the quorum-state file only once.
+        This saves disk writes. For example, a sole voter goes from candidate to leader in one step, and writes the
+        quorum-state file only once. Nothing is dropped if other I/O is already queued behind the old effect.
         """
         for index in range(len(self._effects) - 1, -1, -1):
             effect = self._effects[index]
@@ -498,9 +501,9 @@ class Quorum:
     def early_election_at_ms(self, leader_id: int) -> float:
         """Returns when this node should start an election, after the leader's process has died.
 
-        All voters notice the death at the same moment, and a split vote would cost a whole election timeout. So the
-        voters start one after another in id order, each with enough time to win before the next one starts. If a voter
-        does not start, the next one is delayed only briefly.
+        All voters notice the death at the same moment. If they all ran at once, they could split the vote, which costs
+        a whole election timeout. So they start one after another, in the order of their ids. The gap is long enough to
+        win an election, but short enough that little time is lost if a voter is down.
         """
         own_id = self.config.node_id
         turn = sum(voter_id < own_id for voter_id in self.membership.voters.ids if voter_id != leader_id)

@@ -50,9 +50,10 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 FRESH_MS = 5_000
-"""How soon after the follower was last caught up fetched records must arrive to count as just written.
+"""The time limit for treating fetched records as newly written.
 
-Only the timestamps of such records are used to detect clock skew.
+Records count as new if they arrive within this time after the follower was last caught up. Their timestamps then
+approximate the leader's clock, and are used to detect clock skew.
 """
 
 
@@ -318,13 +319,13 @@ def on_fetch_response(quorum: Quorum, event: ResponseArrived, response: FetchRes
 
 
 def _on_duplicate_id(quorum: Quorum, node: Node, epoch: int, error: ErrorCode) -> bool:
-    """Handles a fetch response that names this node's id as the leader, although this node does not lead.
+    """Handles a fetch response that says that the leader has this node's id, although this node is not the leader.
 
-    Another process may have the same node id. But the id may also refer to a dead leader, such as this node before it
-    lost its disk, if no new leader has been elected yet. Kafka's node exits in either case.
+    There are two possible causes. Another process may be running with the same node id. Or this node was the leader
+    before it lost its disk, and no new leader has been elected yet. Kafka exits in both cases.
 
-    This node raises DuplicateNodeIdError only if the response comes from that leader itself, which proves the
-    duplicate. To get such a response, it fetches with the reported epoch from now on.
+    This node raises DuplicateNodeIdError only if that leader itself has sent the response, which proves that there are
+    two processes. Otherwise it fetches with the reported epoch from now on, so that such a leader would respond.
     """
     config = quorum.config
     if error in (ErrorCode.NONE, ErrorCode.UNKNOWN_SERVER_ERROR):

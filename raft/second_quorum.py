@@ -39,9 +39,10 @@ _RESPONSES: Final[dict[type[Message], Callable[..., Message]]] = {
 
 
 def add_known_voters(quorum: Quorum, request: Message) -> Message:
-    """Adds tagged fields to an outgoing request that list the voters this node knows, and its committed voter set.
+    """Adds two tagged fields to an outgoing request: the voters that this node knows, and its committed voter set.
 
-    The list of known voters is left out of Vote and BeginQuorumEpoch, which already name the receiver's directory id.
+    Vote and BeginQuorumEpoch requests do not need the first field, because they already have the receiver's directory
+    id.
     """
     needs_tag = isinstance(request, EndQuorumEpochRequest | FetchRequest | UpdateRaftVoterRequest)
     if needs_tag and quorum.membership.is_reconfiguration_supported:
@@ -52,11 +53,11 @@ def add_known_voters(quorum: Quorum, request: Message) -> Message:
 
 
 def check_request(quorum: Quorum, request: Message) -> Message | None:
-    """Rejects a request from another quorum that has the same cluster id, if this node is a sole voter.
+    """Checks whether a request to this sole voter comes from another quorum with the same cluster id.
 
-    Such a request is recognized because its sender knows this node's id with a different directory id. Returns the
-    error response, or None for any other request. If the other quorum has a leader, it raises OutdatedVoterError
-    instead, which stops this node.
+    That is the case if the sender knows this node's id with a different directory id. If the other quorum has a leader,
+    this raises OutdatedVoterError, which stops this node. If it has none, this returns an error response for the
+    sender. For all other requests, the result is None.
     """
     if not quorum.is_only_voter or not isinstance(request, _Request):
         return None

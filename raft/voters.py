@@ -235,9 +235,10 @@ class LogHistory(Generic[T]):
         del self._offsets[index:], self._values[index:]
 
     def truncate_old(self, start_offset: int) -> None:
-        """Drops the values that were set before `start_offset`, except the latest of them.
+        """Drops the values that were set before `start_offset`, except the latest one.
 
-        That one is kept because it would be in force again if the log were truncated back to `start_offset`.
+        That value still applies at `start_offset`, and becomes the current value again if the log is truncated that
+        far.
         """
         index = max(0, bisect_left(self._offsets, start_offset) - 1)
         del self._offsets[:index], self._values[:index]

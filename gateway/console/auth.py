@@ -52,9 +52,9 @@ class SaslAuthenticator:
         self._new_context = new_context
         self._lock = threading.Lock()
         self._contexts: OrderedDict[Credentials, UserContext] = OrderedDict()
-        """The cached user contexts.
+        """The cached user contexts, keyed by the complete credentials.
 
-        The key is the complete credentials, and not only the name, because a user and a token may have the same name.
+        The user name alone would not be a safe key, because a password login and a token login may have the same name.
         """
 
     def fields(self) -> Collection[str]:

@@ -74,10 +74,10 @@ class ClusterView:
         return len(groups) == len(self.sample.states) and all(each.lag_is_whole for each in groups)
 
     def count_nodes(self, checked: NodeStates) -> NodeStates:
-        """Returns the nodes that are up and down.
+        """Returns which nodes are up and which are down, combining this poll with the last result of `doctor`.
 
-        The console's own poll covers only the brokers that are unfenced or hold replicas. The states of all other
-        nodes, such as dedicated controllers, are taken from `checked`, which is the last result of `doctor`.
+        The poll knows only the brokers that are unfenced or hold replicas. For all other nodes, such as dedicated
+        controllers, the state comes from `checked`, which is the result of `doctor`.
         """
         listed = {each.id for each in self.snapshot.brokers}
         brokers = listed | list_replica_holders(self.snapshot)

@@ -68,7 +68,9 @@ class ClusterPoller:
             return self._cluster
 
     def refresh(self) -> None:
-        """Discards the last poll, so that the next page shows a change."""
+        """Discards the last poll's result and polls again, so that the next page shows a change that the user
+        has made.
+        """
         with self._changed:
             if self._is_polling:
                 self._cluster = None

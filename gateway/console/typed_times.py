@@ -13,9 +13,8 @@ from common.quantities import parse_timestamp
 def parse_time(text: str, zone: str = "") -> int:
     """Parses a date and time, or an age such as `2h`, into milliseconds since 1970. Raises ClientError.
 
-    `zone` is used if the text has no time zone. It is either a name such as Europe/Berlin, or an offset such as +02:00,
-    which the browser computes for the typed day. The default is UTC, because pages show times in UTC if JavaScript is
-    off.
+    `zone` is used if the text has no time zone. It is a name such as Europe/Berlin, or a UTC offset such as +02:00. The
+    default is UTC, because pages show times in UTC if JavaScript is off.
     """
     try:
         when = datetime.fromisoformat(text)

@@ -13,10 +13,11 @@ from client.addresses import Address
 
 
 def choose_viewer_address(advertised: Sequence[Address], host_header: str) -> Address:
-    """Returns the advertised address that is most likely to work on the machine of the browser.
+    """Returns the advertised address that is most likely to work on the browser's machine.
 
-    The browser reached this node by the name in its Host header, so an advertised address with that name is preferred.
-    A loopback address is preferred only if the browser also used loopback. Ties keep the order of `advertised`.
+    `host_header` has the host name by which the browser reached this node. If that is a loopback name, a loopback
+    address is preferred. Otherwise an address with the same name is preferred, and then any address that is not
+    loopback. Among equally good addresses, the first wins.
     """
     try:
         host = urlsplit(f"//{host_header}").hostname or ""

@@ -45,15 +45,15 @@ class AccessKeyMiddleware:
     def _session(self) -> str:
         """Returns the value of the access cookie, which is a hash of the key.
 
-        The cookie does not hold the key itself, because browsers also send it to servers on other ports of this host.
+        Browsers also send the cookie to servers on other ports of this host, and those servers must not learn the key.
         """
         return sha256(f"session {self._key}".encode()).hexdigest()
 
 
 def cookie_of(request: Request, name: str) -> str:
-    """Returns the cookie name `name` with this server's port added.
+    """Returns the name of a cookie for this server: `name` followed by the port, as in `name-8080`.
 
-    Browsers share cookies between all ports of a host, so two consoles on one host need different names.
+    Browsers share cookies between all ports of a host, so two consoles on one host need different cookie names.
     """
     return f"{name}-{request.headers.get('host', '').rpartition(']')[2].partition(':')[2] or 80}"
 

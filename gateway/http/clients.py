@@ -44,11 +44,11 @@ class ClientPool:
 
     @contextmanager
     def lend_without_limit(self, *, is_for_writing: bool = False) -> Iterator[Client]:
-        """Lends a client without waiting for a free slot, for callers that limit their concurrency themselves.
+        """Lends a client at once, even if CLIENTS_MAX are in use. The caller must limit its own concurrency.
 
-        `is_for_writing` says that the client will produce records. Such a call gets a client that a broker has
-        throttled, if there is one, and other calls never do. So writes cannot evade their quota, and the throttling
-        delays no other request.
+        Set `is_for_writing` if the client will produce records. If the pool has a client that a broker is throttling, a
+        writer gets that client, so that writes cannot evade their quota. Other callers never get a throttled client, so
+        the throttling does not delay them.
         """
         since, client = self._take(is_for_writing)
         is_usable = False

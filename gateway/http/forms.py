@@ -27,9 +27,9 @@ READING_S: Final = 30.0
 
 
 def browser_id_of(request: Request) -> str:
-    """Returns the browser's id from its cookie.
+    """Returns the id that identifies the browser for CSRF protection.
 
-    If there is none, it returns a new id, which `remember` stores in the cookie later.
+    The id comes from a cookie. A browser without the cookie gets a new id, which `remember` later stores in the cookie.
     """
     known = request.cookies.get(COOKIE)
     if known is None:

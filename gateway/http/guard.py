@@ -101,8 +101,10 @@ class ApiGuard:
     ) -> None:
         """Wraps an API with checks of the Host and Origin headers.
 
-        Unless `names` is None, the Host header must name this server. `origins`, `methods` and `headers` are
-        comma-separated lists of what CORS allows. `origins` may be `*`, and an empty `methods` or `headers` allows all.
+        `names` are the host names that requests may use for this server. None turns the Host check off.
+
+        `origins`, `methods` and `headers` are comma-separated lists of what CORS allows. `origins` may be `*`. If
+        `methods` or `headers` is empty, all methods or headers are allowed.
         """
         self._names = None if names is None else frozenset(name.lower() for name in names)
         self._origins = [each.rstrip("/") for each in _listed(origins)]

@@ -51,8 +51,8 @@ class LazyService:
     def __init__(self, make: Callable[[], Service], on_health_check: Callable[[bool], None] | None = None) -> None:
         """Wraps a service that `make` creates on first use. `make` raises ClientError for invalid settings.
 
-        If `on_health_check` is given, it is called with the result of each health check, and health checks do not count
-        as requests.
+        `on_health_check` is an optional callback that receives the result of each health check. With this callback,
+        health checks are not counted in `request_count`.
         """
         self._on_health_check = on_health_check
         self.is_healthy: bool | None = None

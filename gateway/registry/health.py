@@ -20,8 +20,8 @@ class HealthCheck:
     async def answer(self, request: Request) -> object:
         """Handles a health check request.
 
-        The health is checked even if the request's login is rejected. If the registry is unhealthy, the response
-        reports that instead of a 401. So a monitor with an outdated password still sees failures.
+        If the request's login is rejected, the check still runs. The response is then a 401 only if the registry is
+        healthy, and otherwise reports the failure. So a monitor with an outdated password still sees failures.
         """
         try:
             if self._authenticator is not None:

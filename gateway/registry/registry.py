@@ -41,7 +41,7 @@ REQUEST_S: Final = 5.0
 PAUSE_S: Final = 0.02
 FORWARD_PAUSE_S: Final = 0.2
 HEALTH_PATIENCE: Final = 0.75
-"""The fraction of the request timeout for which a health check waits for an election or a new connection."""
+"""How long a health check waits for an election or a new connection, as a fraction of the request timeout."""
 _NO_LEADER_THERE: Final = (errors.FORWARDING_FAILED, errors.NO_LEADER)
 
 
@@ -167,10 +167,10 @@ class Registry:
         return await self._change(row, request, body, user) if known is None else known
 
     def _prepare(self, row: Route, call: Call) -> Any:
-        """Returns the response if the request would change nothing, and otherwise None.
+        """Answers a write request that needs no write, such as the registration of an existing schema.
 
-        If a change is needed, the leader also does a dry run of it. The dry run caches the parsed schemas and their
-        comparisons, so that the writer thread does not have to compute them.
+        Returns None if a write is needed. In that case, the leader first does a dry run of the request. The dry run
+        parses and compares the schemas and caches the results, which saves the writer thread that work.
         """
         assert row.shortcut is not None
         known = row.shortcut(call)
@@ -249,7 +249,10 @@ class Registry:
         return NO_CONTENT if answer is None else answer
 
     def _repair_soon(self) -> None:
-        """Makes the leader overwrite invalid records in the topic now. If that fails, its next write does so."""
+        """On the leader, starts a write that overwrites the invalid records in `_schemas`.
+
+        If this write fails, the records are overwritten as part of the next write.
+        """
         with self._store.read_lock:
             has_repairs = bool(self._store.state.repairs())
         if has_repairs and self._election.is_leader():

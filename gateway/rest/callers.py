@@ -47,7 +47,10 @@ OPAQUE: Final = "token"
 
 class _Kept(NamedTuple):
     producers: deque[Producer]
-    """The user's idle producers. There are never more of them than the threads that one user may use at once."""
+    """The user's idle producers.
+
+    Their number is bounded, because one user can run only a limited number of writes at once.
+    """
     subjects: Subjects | None
 
 

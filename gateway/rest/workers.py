@@ -38,10 +38,10 @@ class Workers:
             self._add_worker()
 
     def submit_background(self, works: list[Callable[[], None]]) -> None:
-        """Queues short background tasks, which one thread can normally handle.
+        """Queues short background tasks, for which a single thread is normally enough.
 
-        Call this periodically, even with an empty list. While tasks are overdue, each call doubles the number of
-        working threads.
+        Call this periodically, even with an empty list. If a task has waited for DELAY_S or longer, each call doubles
+        the number of threads that work on the queue.
         """
         now_s = time.monotonic()
         with self._lock:

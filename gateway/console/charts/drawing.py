@@ -22,7 +22,10 @@ A longer interval means that polling was paused.
 MARK_WIDTH_MIN: Final = 0.6
 """The minimum width of a shaded span in a chart. It keeps a gap of one minute visible in a chart of a whole day."""
 _TOPS: Final = (10, 12, 16, 20, 30, 40, 50, 60, 80, 100)
-"""The allowed leading digits of a y axis's maximum. Half of each number is round too, for the middle label."""
+"""The round numbers at which a y axis may end, before scaling by a power of ten.
+
+For example, 12 stands for 12, 120, 1,200 and so on. The middle label shows half of the number, which is round too.
+"""
 _LONG_NUMBER: Final = re.compile(r"\d+(?:,\d{3})+")
 
 
@@ -37,9 +40,10 @@ class Moment(NamedTuple):
     down_brokers: tuple[int, ...] = ()
 
     def find_missing(self, values: Iterable[Value | None]) -> set[int]:
-        """Returns the brokers whose data is missing from `values`, which are the chart's values for this interval.
+        """Returns the ids of the brokers whose data the chart lacks in this time interval.
 
-        If all values are None, returns all brokers that have no data for this interval.
+        `values` has the value of each of the chart's lines in the interval, and each value lists its missing brokers.
+        If no line has a value, the interval's own `missing_brokers` are returned.
         """
         if known := list(filter(None, values)):
             return {broker for each in known for broker in each.missing_brokers}
@@ -84,7 +88,10 @@ class Chart(NamedTuple):
     If several points are near the pointer, the tooltip shows the one with the highest priority.
     """
     caveat: str = ""
-    """A note that the chart's last point is incomplete, and so may be lower than the current value. Otherwise empty."""
+    """A warning to show if the chart's last point is based on incomplete data, and so may be too low.
+
+    Empty if there is nothing to warn about.
+    """
     placeholder: str = ""
     """The text to show instead of a chart that has no values."""
 
@@ -158,10 +165,11 @@ def _find_runs(flags: Iterable[bool]) -> list[tuple[int, int]]:
 
 
 def _trace(spans: Sequence[tuple[float, float]], heights: Sequence[str | None], first: int, end: int) -> str:
-    """Returns the SVG path of a line through the points with indexes from `first` up to `end`.
+    """Returns the SVG path of a chart line through the points from index `first` to `end - 1`.
 
-    The line passes through the middle of each point's time span. If the neighbouring point has no value, the line
-    continues to the edge of the span. The path ends with a zero-length stroke, so that a single point is visible.
+    Each point covers a time span, whose left and right x coordinates are in `spans`. The line passes through the middle
+    of each span. Next to a gap in the data, the line is extended to the edge of the span. The path ends with a
+    zero-length stroke, which makes a single point visible.
     """
     points = []
     for index in range(first, min(end, len(spans))):

@@ -9,11 +9,12 @@ from gateway.console.charts.drawing import Moment, Timeline
 
 
 def fit_timeline(series: ClusterSeries, lines: Collection[Series]) -> Timeline | None:
-    """Returns the time span that a page's charts should show, or None if nothing was recorded by its end.
+    """Returns the time span that a page's charts should show, or None if there is no data to show.
 
-    The span starts no earlier than the brokers' recording. It also skips the time before the first value in `lines`,
-    such as the time before a topic was created. But that time is skipped only if all brokers were recording during it,
-    so that the chart does not hide an outage.
+    Empty time at the beginning is left out. That is the time before the brokers began to record, and the time before
+    the first value in `lines`, for example before a topic was created.
+
+    If a broker was down or has no data just before that first value, the outage stays in the chart.
     """
     facts = series.list_recorded(), series.list_missing_brokers(), series.list_down_brokers()
     moments = [Moment(*each) for each in zip(series.times_ms, *facts, strict=True)]

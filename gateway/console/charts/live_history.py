@@ -42,9 +42,10 @@ class Point(NamedTuple):
     """The brokers that did not respond to the poll."""
 
     def qualify(self, number: float | None, source: str, name: str | None) -> Value | None:
-        """Wraps a number from this poll in a `Value`, which is marked as partial if some data may be missing.
+        """Wraps a number from this poll in a `Value`, which also says whether the number is based on incomplete data.
 
-        `source` says what the number describes, such as `groups`. `name` is the topic or group, or None for a total.
+        For example, the lag of the group `billing` is passed with `source="groups"` and `name="billing"`. For a total
+        over all topics or groups, `name` is None. Returns None if `number` is None.
         """
         if source == "groups" and name is not None:
             return None if number is None else Value(number, name in self.partial_lags)

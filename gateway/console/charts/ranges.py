@@ -41,7 +41,7 @@ def choose_range(text: str, extent: HistoryExtent | None, *, has_live: bool) -> 
     """Parses the URL's `range` parameter, and returns the name of the range and its `TimeRange`.
 
     The `TimeRange` is None for live charts. The default range is a day, or less for a new cluster. If a week is
-    requested but the whole history fits into a day, the day's finer points, one per minute, are used.
+    requested but the history is no longer than a day, the result is the `TimeRange` of a day, which has finer points.
     """
     if extent is None or (has_live and text == LIVE):
         return LIVE, None

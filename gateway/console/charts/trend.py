@@ -22,7 +22,10 @@ LagHistory: TypeAlias = Sequence[tuple[float, float]]
 
 
 def measure_trend(group: GroupLag, history: LagHistory, progress: Progress | None) -> float | None:
-    """Returns the change in records per second: 0 if the lag is steady, and None if that is not known."""
+    """Returns how fast a group's lag is growing, in records per second.
+
+    The result is negative if the lag is shrinking, 0 if it is steady, and None if the trend is unknown.
+    """
     if not group.lag_is_whole:
         return None
     if not group.lag or progress is Progress.KEEPING_UP:

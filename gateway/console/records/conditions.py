@@ -23,9 +23,9 @@ from gateway.console.records.json_paths import NOT_JSON, NUMBER, PATH, STRING, P
 from gateway.console.records.matchers import Matcher
 
 DEPTH_MAX: Final = 8
-"""The deepest nesting of parentheses in a search.
+"""The maximum nesting depth of parentheses in a search.
 
-It also limits how many steps of a JSON path get a fast, specialized decoder.
+`_field_decoder` uses the same number as its limit on the steps of a JSON path.
 """
 _ORDERS: Final[dict[str, Callable[[Any, Any], bool]]] = {
     "<": operator.lt,
@@ -195,10 +195,11 @@ def _canonical(text: str) -> bytes | None:
 
 
 def _field_decoder(path: Path) -> tuple[Callable[[bytes], Any], Callable[[Any], Any], Path]:
-    """Builds a JSON decoder that is fast because it skips all fields that are not on `path`.
+    """Builds a fast JSON decoder that skips all fields except those on `path`.
 
-    The decoder follows only the field names at the beginning of the path. Returns (decoder, function that extracts the
-    value from the decoder's result, remaining steps of the path).
+    Returns (decode, pick, rest). `pick(decode(data))` follows the path's leading field names, and `rest` has the steps
+    that the caller must still follow. For `order.items[0].qty`, `pick` gives the array `order.items`, and `rest` is
+    `[0].qty`.
     """
     steps = [name or "" for name in path[:DEPTH_MAX]]
     names = list(takewhile(lambda name: _is_plain(name) and not name.isdecimal(), steps))

@@ -24,9 +24,9 @@ class Json(DecodedJson):
 
 
 def for_copy(data: bytes | None) -> bytes | None:
-    """Returns a key or value in the form that the produce form needs to copy it.
+    """Returns the bytes with which to prefill the produce form when the user copies a key or value.
 
-    Decoded Protobuf then includes the name of its message type.
+    They are the bytes of `data`, except that JSON decoded from Protobuf also names its message type.
     """
     return data.decoded.json_with_message if isinstance(data, Json) else data
 

@@ -26,7 +26,8 @@ def follow_ends(
 ) -> tuple[dict[int, Span], list[int]]:
     """Extends each partition's unread range to the current end of its log. A new partition is read from its start.
 
-    Returns the new ranges, and the partitions whose log was truncated to below the read position.
+    Returns (unread range by partition number, truncated partitions). A partition counts as truncated if its log now
+    ends before the read position.
     """
     wanted = [TopicPartition(topic, number) for number in partitions]
     starts = offsets_at(client, [each for each in wanted if each.partition not in spans], EARLIEST)

@@ -76,9 +76,10 @@ class Merger:
         return spans
 
     def _head(self, number: int) -> tuple[float, bool, int, int] | None:
-        """Returns the sort key of a partition's next row, or None if the partition is finished.
+        """Returns the key by which a partition's next row is sorted in the merge, or None if no rows are left.
 
-        If the next row has not been scanned yet, the result is the smallest key that the row could have.
+        If the partition must be scanned further to find its next row, the key is a lower bound. It is then based on the
+        timestamp that the scan has reached.
         """
         sign = -1 if self._is_backwards else 1
         if rows := self._waiting[number]:

@@ -31,7 +31,7 @@ class ScanResult(NamedTuple):
     timestamp: int | None = None
     """The record timestamp that the scan has reached, or None if it saw no batch."""
     log_start: int = 0
-    """The log start offset, if retention has deleted a part of the range."""
+    """The partition's log start offset. It is 0 unless retention has deleted a part of the scanned range."""
     truncated: int = 0
     """The number of offsets in the range that lie beyond the end of the log."""
 

@@ -79,10 +79,10 @@ class Search(NamedTuple):
 
 
 def _may_have_schemas(payload: bytes, records: Sequence[RawRecord]) -> bool:
-    """Whether any record may carry a schema id, either in a header or after the magic byte of Confluent's format.
+    """Whether any record in a batch may carry a schema id.
 
-    The magic byte is zero, so data that begins with it sorts first. It is therefore enough to check the smallest key
-    and value.
+    A schema id is either in a header, or in a key or value that begins with Confluent's magic byte. The magic byte is
+    zero, so such a key or value sorts first. It is therefore enough to check the smallest key and the smallest value.
     """
     smallest = (min(filter(None, map(_COLUMNS[part], records)), default=b"") for part in ("value", "key"))
     return any(each.startswith(MAGIC) for each in smallest) or _HEADER_SUFFIX in payload

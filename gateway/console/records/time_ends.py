@@ -1,8 +1,11 @@
-"""Finds the offsets at which reading can stop, for a list of records that is limited by an end time.
+"""Finds the offsets at which to stop reading, when the user lists the records up to an end time.
 
-ListOffsets gives the first offset at or after that time, but records with earlier timestamps may still follow. That is
-because producers choose their timestamps, and a transaction marker has the time of its commit. So the end offset is
-moved forward in growing steps, until a sample of the records there has only later timestamps.
+ListOffsets gives the first offset whose timestamp is at or after the end time. But timestamps are not always in order:
+producers choose their own, and a transaction marker has the time of the commit. So wanted records may follow that
+offset.
+
+The end offset is therefore moved forward in growing steps. It stops where a sample of the records has no timestamp
+before the end time.
 """
 
 from __future__ import annotations
@@ -18,9 +21,9 @@ from protocol.ids import TopicPartition
 LOOKAHEAD_OFFSETS: Final = 5000
 """How many offsets past the end time the first step checks for earlier timestamps, over all partitions together."""
 LOOKAHEAD_FETCHES: Final = 4
-"""Limits how far the first step looks ahead in one partition, as a number of fetches.
+"""The most fetches' worth of offsets that the first step looks ahead in one partition.
 
-This limit matters if records are large.
+With large records, a fetch covers few offsets, and this limit is reached before LOOKAHEAD_OFFSETS.
 """
 SAMPLE_OFFSETS: Final = 100
 

@@ -42,9 +42,10 @@ def marks_of(client: Client, topic: str, positions: Iterable[tuple[int, int]]) -
 
 
 def _take_marks(fetched: Fetched, offsets: deque[int]) -> dict[int, str]:
-    """Returns ABORTED or PENDING, by offset, for the records in `offsets` that a read_committed fetch withholds.
+    """Finds out from a read_committed fetch which of the records at `offsets` are aborted or pending.
 
-    It also removes all offsets that the fetch covers from `offsets`.
+    The result maps their offsets to ABORTED or PENDING, and has no entry for a committed record. Every offset whose
+    state is now known is removed from `offsets`, so that the caller can fetch again for the rest.
     """
     if fetched.error_code:
         offsets.popleft()  # Retention has just deleted it.

@@ -33,7 +33,10 @@ class ChartPanel(NamedTuple):
     """Whether the charts begin later than the range, because there is no earlier data."""
 
     def find_peak(self, group: GroupLag) -> int:
-        """Returns a group's highest lag in the shown range, including its current lag unless the range is zoomed."""
+        """Returns a group's highest lag in the time range that the charts show.
+
+        The group's current lag counts too, unless the user has zoomed in on a part of the range.
+        """
         peak = int(self.peak_lags.get(group.group, Value(0)).number)
         return peak if self.range == ZOOMED else max(group.lag, peak)
 

@@ -43,7 +43,10 @@ class LetterRow(NamedTuple):
     letter: DeadLetter
     is_replayed: bool
     record: Row | None
-    """The failed record: the dead letter's copy, or else the original. None if neither exists."""
+    """The record whose processing failed.
+
+    It is the copy inside the dead letter if there is one, and otherwise the original record. None if neither exists.
+    """
 
 
 def queue(context: RequestContext) -> Mapping[str, Any]:

@@ -111,9 +111,9 @@ class Call:
         return text if self.request.flag("asStored") else with_zero_first(text)
 
     def content_of(self, version: Version) -> dict[str, Any]:
-        """Returns the response fields that describe a schema's content.
+        """Returns the schema text, type, references, metadata and rules of `version`, as fields for a response.
 
-        They are the same for all versions that share a schema id.
+        The subject and the version number are not included.
         """
         fields: dict[str, Any] = {}
         if self.takes_new_fields:

@@ -10,9 +10,10 @@ from gateway.http.media import media_type, not_acceptable, parse_accept
 
 GIVEN: Final = ("application/vnd.schemaregistry.v1+json", "application/vnd.schemaregistry+json", "application/json")
 _UNNAMED: Final = ("", "application/x-www-form-urlencoded", "text/plain")
-"""The content types that are accepted as JSON, although they do not say so.
+"""The content types that do not name JSON, but whose request bodies are parsed as JSON anyway.
 
-`curl -d` and `fetch` send them by default. Confluent's registry rejects form encoding and text/plain.
+`curl -d` and JavaScript's `fetch` send these types by default. Confluent's registry rejects form encoding and
+text/plain.
 """
 _TAKEN: Final = frozenset((*GIVEN, "application/octet-stream", *_UNNAMED))
 

@@ -12,10 +12,10 @@ from gateway.registry.calls.call import Call
 
 class ExecutionMode(Enum):
     LASTING = auto()
-    """A call whose successful response never changes, such as a lookup by id.
+    """The mode of a call whose successful response never changes, such as a schema lookup by id.
 
-    A follower registry answers from its current state, and reads to the end of `_schemas` only if the schema is not
-    found.
+    A follower registry first tries to answer from the records that it has already read. Only if the schema is not found
+    does it catch up with `_schemas` and try again.
     """
     QUICK = auto()
     """A fast lookup, which runs on the event loop."""

@@ -36,8 +36,8 @@ class Forwarder:
     def __init__(self, own: Identity, properties: Mapping[str, str]) -> None:
         """Prepares to forward requests to the leader.
 
-        If this registry serves HTTPS, it verifies the leader with `ssl.truststore.*`. It presents the certificate from
-        `ssl.keystore.*`, which its listener uses too.
+        If this registry serves HTTPS, the leader's certificate is verified with `ssl.truststore.*`. The listener's
+        certificate, from `ssl.keystore.*`, also serves as the client certificate.
         """
         self._own = own
         stores = {f"{PREFIX}{key}": value for key, value in properties.items() if key.startswith("ssl.")}

@@ -79,9 +79,9 @@ class Store:
 
     @contextmanager
     def shared(self) -> Iterator[State]:
-        """Locks the registry's state for a `with` block.
+        """Locks the registry's state for a `with` block, except while this thread parses or compares schemas.
 
-        The lock is released temporarily whenever this thread parses or compares schemas.
+        So the state may change during any call to the parser.
         """
         with self._turn, self.state.parser.releasing(self._turn):
             yield self.state

@@ -94,10 +94,12 @@ class Writer:
         seen: list[Record],
         until_s: float,
     ) -> bool:
-        """Returns whether `batch` is still valid, given that another registry's records landed just before it.
+        """Checks our `batch` for conflicts with records that another registry wrote just before it.
 
-        `between` has the keys and values of the other registry's records. If the batch has overwritten any of them,
-        they are written again and the result is False.
+        `between` maps the keys of those records to their values. The other registry wins a conflict, so any of its
+        records that the batch has overwritten are written again.
+
+        Returns True if the batch overwrote none of them, and none of the batch's own records were rejected.
         """
         covered = [
             TopicRecord(key, between[key]) for key, value in batch if between.get(key, value) != value and key != _NOOP

@@ -122,7 +122,8 @@ class Draft:
     def _has_contract(self, stored: Version, version: Version) -> bool:
         """Whether the version `stored` has the same metadata and rules as the requested `version`.
 
-        If the request's metadata has `confluent:version`, that must also equal the stored version's number, or be 0.
+        The metadata property `confluent:version` is not compared like the others. It must be missing from the request,
+        be 0, or equal the version number of `stored`.
         """
         named = property_of(self.version.metadata, VERSION_PROPERTY)
         return (
@@ -148,10 +149,10 @@ class Draft:
 
 
 def lenient_draft(state: State, subject: str, request: RegisterSchemaRequest, normalizes: bool) -> Draft:
-    """Parses a request's schema for a lookup.
+    """Parses a request's schema for a lookup, accepting anything that would be valid as a stored schema.
 
-    It first applies the strict rules for new schemas, so that a following registration can reuse the cached result. If
-    that fails, it applies the lenient rules for stored schemas.
+    The stricter validation for new schemas is tried first. If the client goes on to register the schema, the result is
+    then already cached.
     """
     try:
         return Draft(state, subject, request, normalizes, is_new=True)

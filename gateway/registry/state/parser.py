@@ -42,9 +42,9 @@ REFERRED_CHARACTERS_MAX: Final = 2 * MAX_SCHEMA_CHARACTERS
 
 
 class Fingerprints(NamedTuple):
-    """Hashes of the different ways to write one stored schema.
+    """Several hashes of one stored schema, one for each form in which a client may send that schema.
 
-    They find the schema, whichever of these forms a client sends.
+    A lookup compares these hashes with that of the request's schema.
     """
 
     plain: bytes = b""
@@ -53,10 +53,9 @@ class Fingerprints(NamedTuple):
     resolved: bytes = b""
     """The digest of an Avro schema with its references inlined, as Java's serializer sends it."""
     fields: bytes = b""
-    """A hash of an Avro schema's field names.
+    """A hash of an Avro schema's field names, set only while `normalized` has not been computed.
 
-    It stands in for `normalized`, which is slow to compute. `normalized` is computed only when a lookup has the same
-    field names, and this hash is then cleared.
+    Computing `normalized` is slow, so it is put off until a client looks up a schema with the same field names.
     """
 
 
@@ -128,9 +127,10 @@ class Parser:
         return schema
 
     def prints(self, version: Version, wanted_fields: bytes = b"") -> Fingerprints:
-        """Returns a stored schema's fingerprints, which are empty if it cannot be parsed.
+        """Returns the hashes by which a lookup can find a stored schema. They are empty if the schema cannot be parsed.
 
-        `wanted_fields` is the `fields_digest` of the schema being looked up.
+        `wanted_fields` is the hash of the field names in the schema being looked up. For a stored Avro schema, the slow
+        `normalized` hash is computed only if its field names have that hash too.
         """
         key, cache = (context_of(version.subject), version.id), self._kept
         prints = self._prints.get(key)
@@ -184,10 +184,10 @@ class Parser:
             return False
 
     def forget(self, version: Version) -> None:
-        """Clears the caches after a version was removed.
+        """Clears the caches after `version` was removed from the registry.
 
-        Another schema may be registered under the same version, and references to that version would then mean the new
-        schema.
+        A different schema may later get the same subject and version number. Cached schemas that refer to that version
+        would then be wrong.
         """
         self._prints.pop((context_of(version.subject), version.id), None)
         self._kept, self._comparisons = Cache(KEPT_CHARACTERS_MAX), Cache(COMPARISONS_MAX)

@@ -52,10 +52,10 @@ class State:
         self._guids: dict[str, list[tuple[str, int]]] = {}
         self._referrers: dict[tuple[str, int], set[tuple[str, int]]] = {}
         self._spellings: dict[bytes, set[bytes]] = {}
-        """The other spellings of record keys that occur in the topic, by this registry's spelling of the key.
+        """Maps a record key, as this registry encodes it, to the other encodings of that key in the topic.
 
-        Other registries may write the same JSON key with different bytes. Compaction treats each spelling as a separate
-        key, so each needs its own tombstone.
+        Other registries may write the same JSON key with different bytes. Compaction compares bytes, so deleting the
+        key takes one tombstone for each encoding.
         """
         self._rejected: dict[bytes, Version] = {}
         """The record keys in `_schemas` whose last record the registry has rejected, each with the rejected version."""
@@ -139,9 +139,10 @@ class State:
         ]
 
     def repairs(self) -> list[TopicRecord]:
-        """Returns the records that repair `_schemas`.
+        """Returns the records to write to `_schemas` so that compaction does not keep a rejected record.
 
-        For each key whose last record was rejected, there is a record that restores the accepted value.
+        There is one for each key whose latest record was rejected. It holds the key's accepted value, or is a tombstone
+        if the key has none.
         """
         accepted = {key: self.version(each.subject, each.version) for key, each in self._rejected.items()}
         return [TopicRecord(key, None if each is None else msgspec.json.encode(each)) for key, each in accepted.items()]
@@ -279,7 +280,8 @@ class State:
 def _as_version_of(known: Version, new: Version) -> Version:
     """Returns a copy of `known` with the subject, version number and deletion flag of `new`.
 
-    Both have the same schema id, so this lets them share one schema text in memory.
+    `known` and `new` have the same schema id. Storing this copy instead of `new` keeps their schema text in memory only
+    once.
     """
     return replace(known, subject=new.subject, version=new.version, deleted=new.deleted)
 

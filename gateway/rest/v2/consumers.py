@@ -53,9 +53,10 @@ class _Creation(Body):
     reset: str | None = msgspec.field(default=None, name="auto.offset.reset")
     auto_commit: str | bool | None = msgspec.field(default=None, name="auto.commit.enable")
     kafka_auto_commit: str | bool | None = msgspec.field(default=None, name="enable.auto.commit")
-    """Kafka's name for the REST option `auto.commit.enable`.
+    """The option `enable.auto.commit`, which is Kafka's name for the REST option `auto.commit.enable`.
 
-    It is accepted too, because ignoring it could commit offsets that the user does not want committed.
+    Both names are accepted. If this one were ignored, the consumer could commit offsets although the user has turned
+    that off.
     """
     min_bytes: MinBytes | None = msgspec.field(default=None, name="fetch.min.bytes")
     timeout_ms: Timeout | None = msgspec.field(default=None, name="consumer.request.timeout.ms")

@@ -62,9 +62,10 @@ def listed(kind: str, find: Finder) -> Handler:
 
 
 def one_of(find: Finder, **names: str) -> Handler:
-    """Returns a handler that responds with one resource among those that `find` lists.
+    """Returns a request handler that responds with a single resource from the list that `find` returns.
 
-    `names` maps resource fields to path parameters. The first resource whose fields equal these parameters is returned.
+    `names` says how the resource is selected. For example, `partition_id="partition"` selects the first resource whose
+    field `partition_id` equals the path parameter `partition`. If none matches, the response is a 404.
     """
 
     def handle(call: Call, cluster: Cluster) -> Resource:
