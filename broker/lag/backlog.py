@@ -51,8 +51,8 @@ class BacklogTracker:
     def note_subscriptions(self, has_own_members: bool, thresholds: Thresholds, now_s: float) -> None:
         """Records whether only some of the group's members subscribe to the topic (`has_own_members`).
 
-        The stored value changes only after the new one has lasted a while. Subscriptions also differ briefly during a
-        rolling deployment that drops the topic.
+        A change is stored only after it has lasted a while. The reason is rolling deployments: if the new version of an
+        application drops the topic, old and new members have different subscriptions for a short time.
         """
         is_change = has_own_members != self.state.has_own_members
         self._subscriptions_changed_s = min(self._subscriptions_changed_s, now_s) if is_change else math.inf
@@ -87,10 +87,10 @@ class BacklogTracker:
         return max(verdicts, key=lambda each: (RANKS[each.kind], each.waited_s), default=None)
 
     def _count_activity(self, positions: Collection[Position], thresholds: Thresholds, now_s: float) -> bool:
-        """Adds up how long the group has been consuming without a long pause. Returns whether that is long enough to
-        treat it as a continuously running consumer.
+        """Returns whether the group has consumed for long enough to count as a continuously running consumer.
 
-        Time spent working off a backlog does not count, because batch jobs do that too.
+        Each call adds to the group's consuming time, and a long pause resets that time to 0. Time spent working off a
+        backlog is not added, because batch jobs do that too.
         """
         if any(each.has_members or each.commit_s > self._active_s for each in positions):
             pause_s = now_s - self._active_s

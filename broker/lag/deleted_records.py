@@ -21,11 +21,9 @@ MARKERS_MAX: Final = 10
 They are reported anyway if a real record was found among them.
 """
 JUMP_STEPS: Final = 2
-"""The factor that decides whether a commit has jumped over deleted records instead of processing them.
-
-It has jumped if the number of deleted offsets that it passes is more than this factor times the advance of the previous
-commit.
-"""
+"""The factor that tells whether a consumer has skipped deleted records, or had processed them before their deletion.
+For example, the previous commit advanced by 100 offsets. With a factor of 2, a commit that passes more than 200 deleted
+offsets has skipped them."""
 
 
 class Loss(NamedTuple):
@@ -45,10 +43,8 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
     has_record_without_members: bool = False
     """Whether a real record among the pending offsets was deleted while the group had no members."""
     is_confirmed: bool = False
-    """Whether deleted, uncommitted offsets were already seen at the previous sample.
-
-    One sample is not enough to report a loss, because Kafka Streams deletes records right after committing them.
-    """
+    """Whether the previous sample, too, found offsets that were deleted but not committed. A loss is reported only
+    after two such samples. One is not enough, because Kafka Streams deletes records right after committing them."""
     pending_to: int = 0
     settled_to: int = 0
     """The offset below which deletions need no more attention: they were already reported, or happened while the group
@@ -57,7 +53,8 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
     """How far the last commit advanced the offset. It is 0 if that commit brought the group to the end of the log."""
 
     def note_commit(self, before: int, after: int, start: int, *, is_behind: bool, had_members: bool) -> None:
-        """Records that the committed offset moved from `before` to `after`, and counts deleted offsets it skipped.
+        """Records that the committed offset moved from `before` to `after`. If the commit skipped deleted offsets, they
+        are added to `lost`.
 
         `start` is the log start offset. It must have been read while the committed offset was still `before`.
         """
@@ -72,7 +69,8 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
         self._settle(self.settled_to)
 
     def note_start(self, start: int, first_unread: int, *, is_readable: bool, has_members: bool) -> None:
-        """Records a new log start offset, and counts the unread offsets below it as pending.
+        """Records a new log start offset. Offsets from `first_unread` up to `start` were deleted before the group
+        committed them, and are added to `pending`.
 
         `is_readable` says whether a record is known to be at `first_unread`.
         """
@@ -84,9 +82,9 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
             self.has_record_without_members |= is_readable and not has_members
 
     def skip_to(self, start: int) -> None:
-        """Ignores the deletion of records below `start`, for example while the group is not monitored.
+        """Accepts a new log start offset without counting the newly deleted records as a loss.
 
-        Offsets that are already counted in `pending` stay there.
+        Use it, for example, for a group that is not being monitored. Offsets that are already in `pending` stay there.
         """
         self.is_confirmed = self.pending > 0
         self.settled_to = self.pending_to = max(start, self.pending_to)

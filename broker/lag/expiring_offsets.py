@@ -1,8 +1,8 @@
-"""Detects when the committed offsets of a stalled group expire. Without this check, the group's lag would disappear,
-and the stall would look resolved.
+"""Detects that the committed offsets of a stalled group have expired. Without this check, the group's lag would
+disappear, and the stall would look resolved.
 
-A tombstone does not say whether an offset expired or was deleted. So an offset that disappears before its expiry time
-counts as deleted, and one that disappears later counts as expired.
+Expiry and deletion write the same tombstone, so they are told apart by time. An offset that disappears before its
+expiry time was deleted. An offset that disappears later has expired.
 """
 
 from __future__ import annotations
@@ -31,10 +31,10 @@ class ExpiringOffsets:
         self._positions: Mapping[Key, Position] = {}
 
     def note_stalls(self, stalled: Collection[Key], list_positions: Callable[[], Mapping[Key, Position]]) -> None:
-        """Records when the offsets of stalled partitions will expire.
+        """Records when the committed offset of each stalled partition will expire.
 
-        The entries of offsets that have disappeared since the last call are kept, so that `take_expired` can report
-        them.
+        This replaces the times from the previous call. The exception is an offset that has disappeared meanwhile: its
+        time is kept for `take_expired`.
         """
         self._due_ms = {key: due_ms for key, due_ms in self._due_ms.items() if self._is_gone(key)}
         positions = list_positions() if stalled or self._due_ms else {}

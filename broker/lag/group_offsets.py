@@ -113,10 +113,10 @@ def read_commits(
 def find_expected(
     shard: GroupShard, group_id: str, image: MetadataImage, earlier: Mapping[str, Collection[int]]
 ) -> Iterator[tuple[TopicKey, dict[int, int]]]:
-    """Yields the partitions in which a group is expected to commit, each with `NO_COMMIT` as its offset.
+    """Yields the partitions in which a group is expected to commit, as (topic, {partition: NO_COMMIT}).
 
-    These are the partitions of the group's subscribed topics, plus those in `earlier`, which were expected at a
-    previous sample. `earlier` is needed because the subscriptions disappear if the members crash.
+    They include all partitions of the subscribed topics. They also include `earlier`, the partitions that were expected
+    at a previous sample, because a group forgets its subscriptions when its members crash.
     """
     topics = image.topics.by_name
     for name in sorted(_read_subscriptions(shard, group_id)):

@@ -26,8 +26,8 @@ class EndOffsetHistory:
         self._ends = array("q")
         self._times = array("d")
         self._known_from = 0
-        """The offset from which the samples give a record's real age. Records below it were written before the first
-        sample, so their measured age is only a lower bound."""
+        """The lowest offset for which the samples give a record's true age. Records below it already existed at the
+        oldest sample, so they may be older than measured."""
         self.start = 0
         """The log start offset."""
         self.failures = 0
@@ -71,9 +71,11 @@ class EndOffsetHistory:
             self._downsample(now_s)
 
     def add_high_watermark(self, offset: int, now_s: float) -> None:
-        """Adds a sample of the high watermark.
+        """Adds a sample of the high watermark. `offset` is the high watermark, and is kept only while it is above the
+        last stable offset.
 
-        Call it after `add`. `offset` must have been read before the end offset that was passed to `add`.
+        The order matters: read the high watermark, then read the last stable offset and pass it to `add`, then call
+        this method.
         """
         if offset <= self._ends[-1]:
             self.unstable = None
@@ -94,7 +96,10 @@ class EndOffsetHistory:
             self._known_from = self._ends[0]
 
     def _downsample(self, now_s: float) -> None:
-        """Thins out samples that are close together relative to their age, so a wait's relative error stays small."""
+        """Drops samples to save memory. The older the samples, the further apart the remaining ones may be.
+
+        The error of a measured wait thus stays a small fraction of that wait.
+        """
         times = self._times
 
         def error(index: int) -> float:

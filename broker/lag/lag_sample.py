@@ -16,12 +16,13 @@ class LagSample(NamedTuple):
 
 
 def sum_positions(positions: Collection[Position], partitions: int, now_s: float) -> LagSample:
-    """Sums a group's lag over its partitions, and finds its longest wait.
+    """Returns a group's total lag, and the longest time that one of its unread records has waited.
 
-    For a partition without a commit, only the records that arrived since the group was first seen are counted, so the
-    lag is a lower bound. As in `summarize`, topics that the members no longer read are ignored for the wait.
-    `partitions` is the total number of partitions in the group's topics. It shows whether some are missing from
-    `positions`, as happens when a group without members has not committed in all of them.
+    In a partition without a commit, only records that arrived after the group was first seen are counted. The total is
+    then only a lower bound. The waiting time ignores topics that the members no longer read.
+
+    `partitions` is the number of partitions in the group's topics. `positions` can have fewer entries, for example if a
+    group without members has committed in only some partitions. A total above 0 is then a lower bound too.
     """
     has_members = any(each.has_members for each in positions)
     lag, waited_s, is_lag_unknown, is_wait_unknown = 0, 0.0, False, False

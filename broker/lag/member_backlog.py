@@ -26,13 +26,13 @@ def has_old_records(position: Position, limit_s: float) -> bool:
 
 
 def track_commits(positions: Collection[Position]) -> bool:
-    """Updates each partition's `above_commit` after a sample. Returns whether the member's backlog has shrunk.
+    """Returns whether a member has just committed, and now has a smaller total backlog than at its previous commit.
 
-    The backlog has shrunk if a new commit left less of it than the previous commit did.
+    `positions` are the member's partitions. Call this after each sample, because it also updates their `above_commit`.
 
-    Checking for a new lowest backlog would not be enough. The lowest value is reset at every sample until records have
-    waited for the lag limit. So a member that commits rarely would reach a new low with each commit, even if it is too
-    slow.
+    The comparison with the member's lowest backlog does not replace this check. That lowest value is reset at every
+    sample until records have waited for the lag limit. So a slow member that commits rarely would reach a new low with
+    each commit.
     """
     total = sum(each.above_commit + each.growth for each in positions)
     has_moved = any(each.last_move for each in positions)
@@ -42,7 +42,9 @@ def track_commits(positions: Collection[Position]) -> bool:
 
 
 def note_progress(positions: Collection[Position], limit_s: float, now_s: float) -> None:
-    """Marks one member's partitions as making progress if a commit took their total backlog to a new low."""
+    """Checks whether a member has just committed and reached its lowest total backlog so far. If so, marks all of its
+    partitions (`positions`) as making progress.
+    """
     moved = [each for each in positions if each.last_move is not None]
     has_shrunk = track_commits(positions)
     if _begins_again(positions, moved, limit_s, now_s):
@@ -74,10 +76,10 @@ def _works_off_backlog(position: Position, limit_s: float) -> bool:
 
 
 def _begins_again(positions: Collection[Position], moved: list[Position], limit_s: float, now_s: float) -> bool:
-    """Whether to forget the lowest backlog that a member has reached, because comparing with it no longer makes sense.
+    """Whether to forget a member's lowest total backlog, and measure progress from its current backlog instead.
 
-    That is the case while no record has waited for the lag limit, and when the member resumes after a long pause or a
-    bulk import.
+    This happens in two cases: no record has waited for the lag limit yet, or the member commits again after a long
+    pause or a bulk import.
     """
     if all(each.longest_wait_s < limit_s for each in positions):
         return True

@@ -92,10 +92,10 @@ class LagMonitor:
         self._sampled_shards: set[int] = set()
         self._sampled_s = -math.inf
         self._lowest: TopicOffsets = {}
-        """For each partition, the lowest offset that any group had committed at the last sample.
+        """For each partition, the lowest committed offset among all groups.
 
-        Most samples skip idle groups. Those samples start from this value instead of from scratch, so that the offsets
-        of the skipped groups still count.
+        Most samples skip idle groups. Such a sample updates this mapping instead of rebuilding it, so that the offsets
+        of the idle groups are not forgotten.
         """
 
     def close(self) -> None:

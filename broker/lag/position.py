@@ -65,8 +65,8 @@ class Position(msgspec.Struct, eq=False, gc=False):
     stalled_s: float = 0.0
     """The part of `idle_s` during which the group had members."""
     last_stall_s: float = 0.0
-    """The value that `stalled_s` had just before the committed offset last moved. It shows how rarely the group
-    commits."""
+    """The length of the previous stall: the value of `stalled_s` just before the committed offset last moved. A high
+    value means that the group commits rarely."""
     wait_after_move: Age | None = None
     trend_s: float = -math.inf
     lag_trend: LagTrend | None = None
@@ -83,10 +83,8 @@ class Position(msgspec.Struct, eq=False, gc=False):
     """How long a record has waited without a commit. Unlike `idle_s`, it keeps growing when records are deleted."""
     sampled_start: int = 0
     earlier_start: int = 0
-    """The log start offset from two samples ago.
-
-    It was certainly read before `committed`, which is not guaranteed for `sampled_start`.
-    """
+    """The log start offset from two samples ago. Detecting skipped records needs a log start offset that was read
+    before `committed` was. The newer `sampled_start` may have been read after it."""
     sampled_end: int | None = None
     sampled_wait_s: float = 0.0
     idle_inputs: tuple[object, ...] | None = None
@@ -103,18 +101,18 @@ class Position(msgspec.Struct, eq=False, gc=False):
 
     # What that module concludes.
     above_low: int = 0
-    """How much this partition's lag has grown since the total backlog of the member that reads it was at its lowest."""
+    """This partition's lag now, minus its lag at the moment when its consumer had the lowest total backlog."""
     above_commit: int = 0
-    """How much this partition's lag has grown since its member's last commit."""
+    """This partition's lag now, minus its lag at its consumer's last commit."""
     shrunk_s: float = -math.inf
-    """When the member that reads this partition last reduced its total backlog. That counts only if the backlog reached
-    a new low, and was also smaller than at the member's previous commit."""
+    """When this partition's consumer last reduced its total backlog. A reduction counts only if the backlog is both at
+    a new low and smaller than at the consumer's previous commit."""
     new_low_s: float = -math.inf
     is_member_catching_up: bool = False
-    """Whether the member that reads this partition is reducing its total backlog.
+    """Whether this partition's consumer is busy working off a backlog in its other partitions.
 
-    That backlog must have reached a new low recently: within the lag limit, and after this partition's offset last
-    moved.
+    This is true if the consumer's total backlog reached a new low after this partition's committed offset last moved.
+    That low must be more recent than the lag limit.
     """
 
     @property
@@ -228,10 +226,10 @@ class Position(msgspec.Struct, eq=False, gc=False):
             self.trend_s = now_s
 
     def _limit_stall(self, stalled_s: float, waited_s: float) -> float:
-        """Returns `stalled_s`, capped at `waited_s`, the time that the oldest unread record has waited.
+        """Returns the length of the stall, `stalled_s`, but at most `waited_s`, the age of the oldest unread record.
 
-        There is no cap while retention is deleting unread records, because the oldest remaining record is then newer
-        than the stall.
+        The cap does not apply while retention is deleting unread records. The records from the start of the stall are
+        then gone, so the oldest remaining record is younger than the stall.
         """
         loses_records = self.committed < self.history.start and (self.is_readable or not self.skipped_to)
         return stalled_s if waited_s and loses_records else min(stalled_s, waited_s)

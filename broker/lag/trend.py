@@ -13,8 +13,9 @@ import msgspec
 from protocol.extensions.group_lag import Progress
 
 OVERDUE_FACTOR: Final = 1.5
-"""How late the next peak or low of the lag may be, as a multiple of the usual interval. After that, the lag is
-considered to have stopped growing or shrinking."""
+"""The factor that decides when a trend has ended. For example, the lag usually reaches a new peak every 60 s. With a
+factor of 1.5, it has stopped growing after 90 s without a new peak. New lows of a shrinking lag have a similar
+deadline."""
 
 
 class LagTrend(msgspec.Struct, eq=False, gc=False):

@@ -37,8 +37,8 @@ class WatchedGroupStore:
         self._saved: WatchedShards = {}
         self._has_failed = False
         self._copies: dict[int, tuple[int, WatchedShards]] = {}
-        """For each other broker, by id: its broker epoch, and the last state of the groups that it has confirmed
-        receiving."""
+        """What each other broker has confirmed receiving from this broker: maps a broker id to (its broker epoch, the
+        state of the groups that was sent)."""
         self.is_loaded = False
 
     def find(self, shard: int) -> Mapping[str, WatchedGroup]:

@@ -23,7 +23,7 @@ from protocol.ids import OffsetAndEpoch
 from raft.events import UNKNOWN_END
 
 UNSYNCED_MS_MAX: Final = 1000
-"""The longest span of time that the unsynced records at a power failure can cover. It is short because a voter syncs
+"""The longest time between the first and the last unsynced record at a power failure. It is short because a voter syncs
 every append."""
 
 
@@ -32,7 +32,7 @@ class Damage(Enum):
 
     NONE = auto()
     UNWRITTEN = auto()
-    """Zeros or a short file, as a power failure can leave them."""
+    """The file has zeros or ends early. A power failure can cause both."""
     CORRUPT = auto()
     UNREADABLE = auto()
 
@@ -44,10 +44,8 @@ class LaterBatches(NamedTuple):
     span_ms: int
     """The time between the first and the last intact batch after the damage."""
     changes_span_ms: int
-    """The time span of the intact batches after the damage, not counting leading batches that have only NoOpRecords.
-
-    It is 0 if all of them have only NoOpRecords.
-    """
+    """The time between the first and the last intact batch after the damage, like `span_ms`. But this span begins at
+    the first batch with a record other than NoOpRecord. It is 0 if there is no such batch."""
 
 
 class VoterFacts(NamedTuple):
@@ -63,7 +61,7 @@ class VoterFacts(NamedTuple):
 class DamageFacts(NamedTuple):
     voters: VoterFacts
     start_offset: int
-    """The end offset of the newest intact snapshot, from which the log's records are needed."""
+    """The end offset of the newest intact snapshot. The log is needed only from this offset on."""
     intact_end: OffsetAndEpoch
     damage: Damage = Damage.NONE
     later: LaterBatches | None = None
@@ -125,8 +123,8 @@ def _has_other_voters(facts: DamageFacts) -> bool:
 def _is_recoverable(facts: DamageFacts) -> bool:
     """Whether the metadata log can be recovered in the ordinary way, by truncating it at the damage.
 
-    Two conditions must hold. The log still has the records of all damaged snapshots, and any damage in the log itself
-    can be explained by a power failure.
+    Two conditions must hold. First, if a snapshot is damaged, the log must still have the records that the snapshot
+    covers. Second, a power failure must be able to explain any damage in the log itself.
     """
     if not all(0 < each.offset <= facts.intact_end.offset for each in facts.damaged_snapshots):
         return False

@@ -131,8 +131,8 @@ class DynamicConfig:
             )
 
     def _warn_of_min_isr(self) -> None:
-        """Warns if min.insync.replicas in this node's file differs from the cluster's value, which overrides it when
-        eligible leader replicas are enabled.
+        """Warns if min.insync.replicas in this node's configuration file has no effect. With eligible leader replicas
+        enabled, the cluster has its own value, which overrides the file.
         """
         static, said = self.layers.static, self.config.min_insync_replicas
         wanted = static.min_insync_replicas

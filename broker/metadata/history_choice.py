@@ -23,15 +23,16 @@ Each node checks that the epochs were raised. `fsck` treats a much larger jump a
 
 
 class HistoryChoice(msgspec.Struct, frozen=True):
-    """The operator's decision which node's metadata to keep after the nodes' metadata has diverged, as `barnabas
-    keep-history` stores it.
+    """The file content with which `barnabas keep-history` tells a node whose metadata to keep, after the metadata of
+    the nodes has diverged.
 
-    The file exists until the node's next start has moved the rejected logs out of the way.
+    The node's next start moves the rejected logs out of the way, and then deletes the file.
     """
 
     choices_min: int
-    """How many runs of `barnabas keep-history` the cluster's metadata must have recorded. Metadata with fewer is not
-    the version that the operator kept, and the node rejects it (`protocol/extensions/histories.py`)."""
+    """The minimum number of `barnabas keep-history` runs that the cluster's metadata must show. Each run is recorded in
+    the metadata that it keeps (`protocol/extensions/histories.py`). So metadata with fewer runs is not the operator's
+    choice, and the node rejects it."""
     raft_epoch_min: int
     """The lowest Raft epoch that a candidate's log must have to get this node's vote."""
     discarded_folder: str | None = None
@@ -68,10 +69,10 @@ def remove_choice(files: Files, log_dir: str) -> None:
 
 
 def find_kept_batch(files: ReadableFiles, log_dir: str, offset: int) -> tuple[int, int] | None:
-    """Returns the epoch and timestamp of the batch at `offset` in the metadata that `barnabas keep-history` has saved.
+    """Looks up `offset` in the copy of the metadata log that `barnabas keep-history` has saved. Returns the (epoch,
+    timestamp) of the batch there, or None if there is none.
 
-    Returns None if there is no such batch. The cluster uses the result to prove that the backup belongs to the kept
-    history.
+    The cluster uses the result to prove that the backup was made from the metadata that the operator kept.
     """
     path = f"{log_dir}/{KEPT_METADATA}"
     if files.exists(path):

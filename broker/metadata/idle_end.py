@@ -1,7 +1,8 @@
 """Checks whether the last records of the metadata log leave the metadata unchanged.
 
-An idle quorum commits NoOpRecords, so disk snapshots of its nodes never have metadata logs that end at the same offset.
-Logs that differ only in such trailing records do not count as diverged (`raft/committed_records.py`).
+Even an idle quorum keeps committing NoOpRecords. So if the disks of several nodes are snapshotted, their metadata logs
+never end at the same offset. Logs that differ only in such trailing records do not count as diverged
+(`raft/committed_records.py`).
 """
 
 from __future__ import annotations

@@ -166,8 +166,8 @@ class MetadataLoader:
     def add_leader_listener(self, listener: Callable[[int | None, int], None]) -> None:
         """Registers a listener that is called with the leader id and epoch when the quorum leader changes.
 
-        Leader changes are delivered in order with the committed batches. So when this node is elected, all earlier
-        commits have reached this loader, though they may not be replayed yet.
+        Leader changes and committed batches are delivered in log order. So when a listener hears that this node was
+        elected, the loader has received all earlier commits. It may not have replayed them yet.
         """
         self._leader_listeners.append(listener)
 

@@ -104,8 +104,8 @@ class _IntactEnd(NamedTuple):
     """The offset of the first missing or damaged record."""
     damage: Damage
     unconfirmed_epoch: int
-    """The epoch of the last intact batch if that batch is the first of its epoch, otherwise -1. No other batch confirms
-    such an epoch, so it may be the result of damage."""
+    """The epoch of the last intact batch, if no other batch has that epoch; otherwise -1. A batch's checksum does not
+    cover its epoch, so an epoch that occurs only once may be the result of damage."""
 
 
 class _Snapshots(NamedTuple):

@@ -68,11 +68,11 @@ class Losses:
         return partitions.get(partition, ()) if partitions else ()
 
     def choose_commit_time(self, now_ms: int) -> int:
-        """Returns the timestamp to store with an offset that is committed now.
+        """Returns the timestamp to store with an offset commit: `now_ms`, but always later than every known data loss.
 
-        After a log has lost records, offsets whose commit time is not later than the loss are moved back. A new commit
-        must not be mistaken for one of those. So the result is later than all known losses, even if this node's clock
-        is behind the controller's.
+        After a loss, coordinators move back the offsets that were committed before it, and recognize them by their
+        timestamps. If this node's clock is behind the controller's, a new commit with the plain `now_ms` could be moved
+        back by mistake.
         """
         return max(now_ms, self.latest_ms + 1)
 

@@ -35,7 +35,7 @@ class MapDelta(Generic[Key, Value]):
         self.changes[key] = value
 
     def get(self, key: Key) -> Value | None:
-        """Returns the value after the changes so far."""
+        """Returns the key's value with the changes applied, or None if the key is absent or removed."""
         return self.changes[key] if key in self.changes else self.base.get(key)
 
     def remove_all(self) -> None:

@@ -29,8 +29,8 @@ from broker.metadata.image import MetadataImage
 class LoaderManifest(NamedTuple):
     """Describes where a metadata delta comes from.
 
-    `is_snapshot` is true if the delta brings the image to the state of a snapshot, rather than coming from log batches.
-    `size_bytes` is the size of the log batches that the delta covers.
+    `is_snapshot` is true if the delta comes from a snapshot, and false if it comes from log batches. `size_bytes` is
+    the size of those batches.
     """
 
     is_snapshot: bool

@@ -75,8 +75,8 @@ class Difference(msgspec.Struct, frozen=True, gc=False):
 
 
 class Choice(NamedTuple):
-    """The record of how diverged replicas of a partition were resolved: the version that the leader of `leader_epoch`
-    had was kept.
+    """The operator's decision which records to keep after a partition's replicas have diverged. The records to keep are
+    those of the replica that was the leader in `leader_epoch`.
     """
 
     topic_id: Uuid

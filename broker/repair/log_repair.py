@@ -204,12 +204,12 @@ class LogRepair:
             log.replace_lost_segment(segment, holes[0], self._manager.clock.wall_ms())
 
     async def rebuild_epochs(self) -> None:
-        """Rebuilds the log's leader epoch cache from its batches, leaving out epochs above the partition's current
-        leader epoch.
+        """Rebuilds the log's leader epoch cache from its batches. Epochs above the partition's current leader epoch are
+        impossible, and are left out.
 
-        A single batch with such an epoch can be explained by damage. Several suggest that the log has diverged, and
-        dropping their epochs would hide that. In that case an in-sync replica must first confirm the records. Raises
-        OtherRecordsError if its records differ, and NoSourceError if no replica can confirm them.
+        One batch with an impossible epoch can be explained by damage. Several such batches suggest that the log has
+        diverged, which leaving out their epochs would hide. So their records are first compared with an in-sync
+        replica. Raises OtherRecordsError if the records differ, and NoSourceError if no replica can be compared.
         """
         log = self._log
         epoch_max = self._replica.state.leader_epoch
@@ -245,7 +245,9 @@ class LogRepair:
             log.damage.confirm_gap(gap, log.log_start_offset)
 
     async def accept_lost_start(self) -> None:
-        """Lets the log start after its first segments, if their files are gone."""
+        """If the files of the log's first segments are gone, accepts that loss and moves the log start offset past
+        them.
+        """
         log = self._log
         if count_lost_first_segments(log) and log.segments_owner is None:
             await self._change(log.segments[0], lambda: accept_lost_start(log, self._manager.clock.wall_ms()))
@@ -369,11 +371,11 @@ class LogRepair:
         return problem
 
     async def _may_be_compaction(self, segment: Segment, gaps: Sequence[Defect], peers: Peers) -> bool:
-        """Whether the offset gaps may have been left by compaction, although the topic is no longer compacted.
+        """Whether the gaps in the log's offsets may come from compaction, although the topic is no longer compacted.
 
-        A replica that was added after compaction was turned off has copied such gaps without knowing their cause. They
-        must not be filled from a replica that was compacted less, because that could bring deleted values back without
-        their tombstones.
+        For example, compaction is turned off, and then a replica is added. That replica copies the leader's gaps
+        without knowing their cause. Such gaps must not be filled from a less compacted replica: deleted values could
+        come back without their tombstones.
         """
         log = self._log
         if await self._lane.run(shows_compaction, log.segments):

@@ -1,7 +1,7 @@
-"""Copies a follower's log again from the leader if it has missed tombstones that the leader has since removed
-(`recopy.py`).
+"""Replaces a follower's log with a fresh copy from the leader (`recopy.py`) if the follower has missed tombstones. That
+happens when the leader removes tombstones before the follower has fetched them.
 
-It copies one log at a time, and retries failures.
+Logs are copied one at a time, and failures are retried.
 """
 
 from __future__ import annotations
@@ -35,8 +35,8 @@ class OutdatedLogs:
         self._retries: dict[Replica, _Retry] = {}
 
     async def copy_all(self) -> None:
-        """Copies each log that has missed removed tombstones again from its leader. A log whose last attempt failed is
-        skipped until its backoff ends. Call this periodically.
+        """Replaces each log that has missed tombstones with a fresh copy from its leader. After a failed attempt, a log
+        is skipped until its backoff ends. Call this periodically.
         """
         manager = self._manager
         outdated = manager.removed_tombstones.outdated

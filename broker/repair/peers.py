@@ -63,14 +63,15 @@ class Peers:
     async def read(
         self, offset: int, end_offset: int, ids: Sequence[int], *, allows_gaps: bool
     ) -> AsyncIterator[list[RecordBatch] | range]:
-        """Fetches a range of offsets. For each part, it asks the brokers in `ids` in order, until one has it.
+        """Fetches the offsets from `offset` to `end_offset` from other replicas, and yields lists of batches. For each
+        part, the brokers in `ids` are asked in order until one has it.
 
-        It yields lists of batches. With `allows_gaps`, it also yields a `range` for offsets that are damaged on the
-        brokers that might have them. Any other failure raises NoSourceError.
+        With `allows_gaps`, offsets that cannot be fetched because of damage on the other brokers are yielded as a
+        `range`. Any other failure raises NoSourceError.
 
-        Offsets are skipped only if all brokers lack them, because a single broker may have lost them. A compacted log
-        is different: gaps are normal, and batches from several replicas should not be mixed. There the first broker's
-        response is used, and the next broker is asked only where the first has damage.
+        In an ordinary log, an offset is skipped only if all brokers lack it, because one broker may have lost it. In a
+        compacted log, gaps are normal, and batches from several replicas should not be mixed. So the first broker's
+        response is used even if it has gaps. The next broker is asked only where the first has damage.
         """
         is_compacted = self._replica.log.may_have_gaps
         while offset < end_offset:

@@ -135,10 +135,10 @@ class Scrubber:
         self._task = asyncio.get_running_loop().create_task(self._run(comparison), name="scrubber")
 
     def _will_read(self, name: TopicPartition) -> bool:
-        """Whether a scrub is running and has not finished this partition yet.
+        """Whether a scrub is running here and has not finished the partition `name` yet.
 
-        Another broker's scrub may wait for it. That cannot deadlock, because all brokers read the partitions in the
-        same order.
+        If so, another broker's scrub may wait for this broker's digests of that partition. Two scrubs cannot deadlock
+        that way, because all brokers read the partitions in the same order.
         """
         return self._is_running and (self._last_read is None or _order(*name) > _order(*self._last_read))
 

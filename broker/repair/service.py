@@ -79,8 +79,8 @@ def _describe_accepted(log: Log) -> str:
 
 
 def _describe_blockage(replica: Replica) -> Blockage:
-    """Returns the facts from which `doctor` chooses a remedy for a log's damaged records: whether this is the only
-    replica, and up to which offset the log could be trimmed to get past them.
+    """Returns the facts that `doctor` needs to suggest a remedy for a log's damaged records. They say whether this is
+    the only replica, and up to which offset records would have to be deleted to get rid of the damage.
     """
     log = replica.log
     end_offset = log.holes[-1].end_offset
@@ -111,14 +111,14 @@ class RepairService:
         A follower that is still at the same offset in the next survey may be stuck at a damaged batch.
         """
         self._read: dict[TopicPartition, None] = {}
-        """A queue of the logs whose most recently read offset is still to be checked for damage."""
+        """The partitions waiting for a damage check at the offset that was last read from them. The dict is used as an
+        ordered set."""
         self._gaps: set[tuple[TopicPartition, int]] = set()
         self._missing: dict[str, str] = {}
         self.differences: dict[Replica, int] = {}
         """For each replica, the offset at which a repair found intact records that differ from another replica's. The
-        entry stays until the `comparison` package can read that offset on both replicas, and so track the difference
-        itself.
-        """
+        entry is removed when the `comparison` package takes over tracking the difference. For that, the offset must be
+        readable on both replicas."""
         self._is_stopped = False
         self.repairs = 0
         manager.directories.on_suspicion = self._suspect_from_any_thread

@@ -20,11 +20,11 @@ logger = logging.getLogger(__name__)
 
 
 def may_accept_loss(topic: str, replicas: tuple[int, ...], node_id: int, *, is_tiered: bool) -> bool:
-    """Whether a log may continue without its lost records, without asking the operator.
+    """Whether a log that has lost records may automatically continue without them, with no decision by the operator.
 
-    It may only if it is the partition's sole replica and is not tiered. Otherwise the records could still exist
-    elsewhere, even on a replica that is down or out of sync. Internal topics never may, because the cluster would
-    silently forget state.
+    That is allowed only for the sole replica of a partition that is not tiered. In any other case, the records could
+    still exist elsewhere, even on a replica that is down or out of sync. It is never allowed for internal topics,
+    because the cluster would silently forget state.
     """
     return replicas == (node_id,) and not is_tiered and topic not in INTERNAL_TOPICS
 

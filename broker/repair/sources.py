@@ -30,9 +30,8 @@ class Source(NamedTuple):
     of_log: Content
     broker_id: int
     compacted_holes: list[Defect]
-    """The local log's damaged ranges in which this replica has fewer records than offsets. That suggests that it has
-    compacted them.
-    """
+    """The damaged ranges of the local log that this source has probably compacted, because it has fewer records than
+    offsets there."""
 
 
 async def rank_sources(peers: Peers, log: Log, end_offset: int) -> list[Source]:

@@ -1,11 +1,12 @@
-"""Stores the proven differences between this broker's replicas and others, and checks each again until it is resolved.
+"""Stores the offsets at which this broker's replicas are proven to differ from other replicas, and rechecks each such
+*difference* until it is resolved.
 
-Only one difference is stored per partition, so there may be unknown ones at later offsets. When the records at the
-stored offset no longer differ, the difference is therefore *ending*: it is kept until the rest of the log has been
-compared with every other replica.
+Only one difference is stored per partition, so later offsets may differ too. When the records at the stored offset
+match again, the rest of the log must therefore be compared with every other replica. Until then the difference stays
+stored, and is called *ending*. That comparison waits for replicas that are down or out of sync.
 
-A difference is also kept while a broker with one of the differing records is down, and while retention has removed the
-offset from only some replicas. Comparing the rest of the log waits for replicas that are down or out of sync.
+A difference also stays stored in two other cases: a broker with one of the differing records is down, or retention has
+removed the offset from only some replicas.
 """
 
 from __future__ import annotations
@@ -70,9 +71,11 @@ class Differences:
         yet to confirm it.
         """
         self._reports: dict[Replica, _Report] = {}
-        """The differences that other brokers have reported, at offsets that this replica has only in tiered storage.
-        This broker cannot compare those offsets itself. But it is affected, because its later records match only one of
-        the differing replicas.
+        """The differences that other brokers have reported at offsets which this broker no longer has on its local
+        disk, but only in tiered storage.
+
+        This broker cannot compare those offsets itself. It is still affected, because its later records can match only
+        one of the two differing replicas.
         """
         self._checked_epochs: dict[str, int] = {}
         """The partition epoch at the time when each difference was last checked, by partition name."""
@@ -115,10 +118,10 @@ class Differences:
                 self._reports[replica] = _Report(offset, self._manager.clock.monotonic() + REPORT_VALID_S)
 
     def mark_removed_records(self, queries: Sequence[Query], results: Sequence[Result]) -> list[Result]:
-        """Returns `results`, with some entries replaced by `RemovedRecord`.
+        """Returns `results`, with `RemovedRecord` for each record that was known to differ from another replica's, but
+        that retention or compaction has since removed here.
 
-        An entry is replaced if its query asks about the offset of a known difference, and retention or compaction has
-        since removed the local record there.
+        `results` has this broker's answer to each of the `queries`.
         """
         find = self._manager.find_by_id
         return [
@@ -196,8 +199,10 @@ class Differences:
             await self._save()
 
     def _choose_due(self) -> list[str]:
-        """Returns the partitions whose differences to check next. Partitions whose metadata has changed come first,
-        because the ISR changes when a replica is copied again.
+        """Returns the names of the partitions whose stored difference should be rechecked now.
+
+        Partitions whose metadata has changed since their last check come first. Replacing a replica with a fresh copy
+        changes the ISR, so a metadata change can mean that the difference is gone.
         """
         epochs = self._checked_epochs
         changed = (name for name, each in self._stored.items() if epochs.get(name) != self._find_partition_epoch(each))
@@ -278,8 +283,10 @@ class Differences:
         self._set(replace(known, search_end=replica.log.log_end_offset, search_offsets=offsets))
 
     async def search_some(self) -> None:
-        """Continues to compare the logs whose records no longer differ at the stored offset, in case they also differ
-        at a later one. Call this periodically.
+        """Does the next part of the final comparison for differences that seem resolved. Call this periodically.
+
+        When two replicas match again at the offset where they differed, they may still differ at a later offset. So the
+        rest of their logs is compared before the difference is removed.
         """
         ending = {
             replica: each
@@ -341,10 +348,10 @@ class Differences:
 
 
 def _find_rest(replica: Replica, ending: Difference, broker_id: int) -> range:
-    """Returns the offsets that must still be compared with another broker, before a difference counts as resolved.
+    """Returns the offsets that must still be compared with broker `broker_id` before a difference counts as resolved.
 
-    `ending` is a difference whose records now match at the stored offset. The range is empty if the broker got its
-    replica after the comparison of the remaining offsets began.
+    `ending` is the difference; the records at its offset match again. The range is empty for a broker that received its
+    replica only after this final comparison began.
     """
     if ending.search_end is None or broker_id not in ending.search_offsets:
         return range(0)

@@ -94,10 +94,11 @@ class Exchange:
             await pace(sum(map(estimate_read_bytes, owns)))
 
     async def _read_same_ranges(self, queries: Sequence[Query], others: Sequence[Result]) -> list[Result]:
-        """Reads the same offset ranges from the local replicas that the other broker has read for `others`, and returns
-        one result for each query.
+        """Answers the queries from the local replicas, and returns one result per query.
 
-        If the other broker has returned no data for a query, nothing is read, and its result is passed on unchanged.
+        `others` has the other broker's results for the same queries. Each local read stops at the offset where the
+        other broker's read stopped, so that the two results are comparable. Where the other broker returned no data,
+        its result is returned in place of a local one.
         """
         wanted = {
             number: replace(query, end_offset=other.end_offset)

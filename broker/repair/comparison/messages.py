@@ -44,9 +44,10 @@ class CompareReplicas(msgspec.Struct, frozen=True, tag=True, omit_defaults=True)
     max_age_s: float = 0.0
     """The maximum age of the scrubber's digests that the caller accepts."""
     scrub_rate: int | None = None
-    """The byte rate of the caller's scrub if a user requested that scrub, and otherwise None. A broker that is
-    scrubbing at the same rate assumes that the same command started both. It answers `TryLater` until its digests are
-    ready.
+    """The rate in bytes per second of the caller's scrub, if a user requested that scrub. None for a scheduled scrub.
+
+    If the receiving broker is scrubbing at the same rate, it assumes that one command started both scrubs. It then
+    answers `TryLater` until its own digests are ready.
     """
 
 
@@ -91,8 +92,8 @@ class Bounds(msgspec.Struct, frozen=True, array_like=True, tag="bounds", gc=Fals
 
 
 class RemovedRecord(msgspec.Struct, frozen=True, array_like=True, tag="removed", gc=False):
-    """The result of a query about an offset at which the replica is known to have differed, if retention or compaction
-    has since removed that record.
+    """The result of a query for a record that differed from another replica's, and that retention or compaction has
+    since removed.
     """
 
 

@@ -61,8 +61,10 @@ class _DiskRead(NamedTuple):
 
 
 class RunningPass(NamedTuple):
-    """A running scrub that a user has requested. It has the scrub's byte rate, and a function that tells whether the
-    scrub has yet to read a given partition.
+    """A scrub that a user has requested and that is still running.
+
+    `rate` is its limit in bytes per second. `will_read(partition)` tells whether the scrub still has to read that
+    partition.
     """
 
     rate: int
@@ -148,8 +150,10 @@ class Responder:
         return results
 
     def _check_unchanged(self, read: _DiskRead, result: Result, *, is_own: bool) -> Result:
-        """Returns the result of a disk read, unless an election, truncation or deletion during the read has invalidated
-        it.
+        """Returns `result`, which was just read from disk, if it is still valid.
+
+        An election, a truncation or a deletion during the read invalidates it. The caller then gets `NotInSync`, or the
+        log's new `Bounds`.
         """
         found = self._find(read.query, is_own=is_own)
         if found is None or found[0] is not read.log or read.log.truncations != read.truncations:

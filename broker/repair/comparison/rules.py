@@ -36,12 +36,15 @@ class DigestComparison(NamedTuple):
 
 
 def find_comparable_end(replica: ReplicaFacts, leader_epoch: int, committed_end: int) -> int | None:
-    """Returns the offset up to which the replica must have the same records as the leader of `leader_epoch`. Returns
-    None if the replica may legitimately differ from that leader.
+    """Returns the offset up to which a replica must have the same records as the leader of `leader_epoch`. Returns None
+    if the replica may legitimately differ from that leader.
 
-    The replica's high watermark alone proves nothing, because an unclean election or a data loss replaces committed
-    records. So the replica must be in the ISR, or the leader must have accepted its log. In the second case, the
-    caller's `committed_end` is used if it is higher than the replica's high watermark, which a follower learns late.
+    For a replica in the ISR, the result is its high watermark. If the leader has accepted the replica's log, the result
+    can be as high as `committed_end`, the committed offset that the caller knows. That helps because followers learn
+    the high watermark late.
+
+    Any other replica gets None. Even its committed records may have been replaced by an unclean election or a data
+    loss.
     """
     if replica.leader_epoch != leader_epoch:
         return None
@@ -110,11 +113,11 @@ def update_hashes(
 
 
 def mark_removed(result: Result, offset: int, own_difference: int | None) -> Result:
-    """Returns `RemovedRecord` if `result` shows that the replica no longer has the record that was known to differ.
-    Otherwise returns `result`.
+    """Returns `RemovedRecord` if a replica used to have a differing record at `offset`, and `result` shows that this
+    record is gone. Otherwise returns `result`.
 
-    `own_difference` is the offset of the difference that the replica's broker has stored. Only that offset is treated
-    this way. At any other offset, a removed record looks the same as one that a freshly copied log never had.
+    `own_difference` is the offset at which the replica is known to differ, or None. Only there is it certain that the
+    replica once had a record. At another offset, a freshly copied log may never have had one.
     """
     is_truncated = isinstance(result, Bounds) and offset >= result.log_end_offset
     is_removed = offset == own_difference and _lacks_offset(result, offset) and not is_truncated
@@ -128,8 +131,9 @@ def _lacks_offset(result: Result, offset: int) -> bool:
 
 
 def is_difference(hashes: Mapping[int, int], own_id: int) -> bool:
-    """Whether the brokers' record hashes differ, and this broker's hash is among them.
+    """Whether the brokers have different records, and this broker has one of them. `hashes` maps each broker id to the
+    hash of its record.
 
-    A broker reports only differences that involve its own record, because it could not recheck any others.
+    A broker does not report a difference between two other brokers, because it could not recheck it.
     """
     return own_id in hashes and len(set(hashes.values())) > 1

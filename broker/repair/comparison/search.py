@@ -53,9 +53,10 @@ class Search:
         return self._reads[-1] if self._reads else None
 
     def find_next_offset(self, wanted: range, searched_end: int) -> int | None:
-        """Returns the offset at which a later search must continue, or None if all of `wanted` has been compared.
+        """Returns the offset at which the next search must continue, or None if all of `wanted` has been compared.
 
-        `wanted` is the whole range to compare. This search was given only the part up to `searched_end`.
+        Comparing the range `wanted` can take several searches. This one was asked to cover the offsets below
+        `searched_end`.
         """
         if self.proof is not None:
             return self.proof.offset

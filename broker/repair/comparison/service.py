@@ -126,8 +126,8 @@ class ComparisonService:
         return state.leader_id if state.leader_id >= 0 else None
 
     async def _compare_last_batches(self, broker_id: int, replicas: Sequence[Replica]) -> bool:
-        """Compares the last batch that each replica had before it rejoined its leader with the same offsets on another
-        broker.
+        """Compares replicas that have rejoined their leader with the replicas on broker `broker_id`. For each, only one
+        batch is compared: the last one that it had before it rejoined.
 
         Returns False if some comparisons must be retried.
         """
