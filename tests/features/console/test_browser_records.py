@@ -324,10 +324,10 @@ def test_unknown_lag_is_not_zero_and_the_explanation_is_whole(page, fill, client
     fill("visits", [{"value": "x", "partition": each} for each in range(8)], 8)
     commit(client, "reports", {TopicPartition("visits", 0): 1})
     visit(page, "/group?id=reports")
-    expect(page.locator(".now b")).to_have_text("not known")
+    expect(page.locator("#now-1")).to_have_text("not known")
     commit(client, "reports", {TopicPartition("visits", each): 0 for each in range(6)})
     visit(page, "/group?id=reports")
-    expect(page.locator(".now b")).to_have_text("at least 6")
+    expect(page.locator("#now-1")).to_have_text("at least 6")
     expect(page.locator("#explanation li").last).to_contain_text("no offset in 2 partitions")
     # The card grows with its text. Its height in pixels depends on the fonts, so only clipping is checked.
     height, visible = page.locator("#explanation").evaluate("each => [each.scrollHeight, each.clientHeight]")

@@ -64,7 +64,7 @@ WITH_DATA: Final = {
     f"/schemas/level?subject={_ODD}": "BACKWARD_TRANSITIVE",
     f"/schema/delete?subject={_ODD}": MARKUP,
     f"/transaction/abort?id={_ODD}": MARKUP,
-    "/transactions/hanging/abort?topic=ledger&partition=0&offset=0": "hangs in ledger-0",
+    "/transactions/hanging/abort?topic=ledger&partition=0&offset=0": "hanging transaction in ledger-0",
     "/access/users/new": "Confirm",
     f"/access/users/password?name={_ODD}": MARKUP,
     f"/access/users/delete?name={_ODD}": MARKUP,
