@@ -60,9 +60,10 @@ def plan_internal_topic(name: str, config: NodeConfig, registered_brokers: int |
     `registered_brokers` is the number of brokers, or None while it is unknown. It includes fenced brokers, so that an
     outage never lowers a replication factor.
 
-    Kafka's defaults need three brokers. Configurations for small clusters lower `offsets.topic.replication.factor`, but
-    often forget the other internal topics. On Kafka, transactions or share groups then wait forever. Here those topics
-    get the replication factor of the offsets topic if there are too few brokers for the default.
+    Kafka's default replication factors need three brokers. The configuration of a small cluster lowers
+    `offsets.topic.replication.factor`, but often forgets the other internal topics. On Kafka, transactions or share
+    groups then wait forever. Here, if there are too few brokers for a topic's default, the topic gets the replication
+    factor of the offsets topic.
     """
     topic = _configured_topic(name, config)
     if name == GROUP_METADATA_TOPIC or registered_brokers is None:
@@ -192,10 +193,10 @@ class AutoTopics:
         return None if self.serves(internal_topic) else self._internal_failures.get(internal_topic)
 
     async def until_served(self, names: Collection[str], *, is_known_elsewhere: bool = False) -> None:
-        """Waits up to `WAIT_MAX_S` until this broker serves the named topics that are being created.
+        """Waits until this broker serves the topics `names`, for at most `WAIT_MAX_S`.
 
-        With `is_known_elsewhere`, it also waits for topics that this broker is not creating. Use that if the client
-        learned of the topics from a broker with newer metadata.
+        By default, it waits only for the topics whose creation this broker has requested. With `is_known_elsewhere`, it
+        waits for all of them. Set that if the client has learned of the topics from a broker with newer metadata.
         """
         until_s = self._clock.monotonic() + WAIT_MAX_S
         while (left_s := until_s - self._clock.monotonic()) > 0:

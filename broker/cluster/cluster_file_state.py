@@ -22,7 +22,9 @@ class ClusterFileState:
         self.topics: Mapping[str, CreateTopicsRequest.CreatableTopic] = {}
         """The topics that the cluster file declares, as CreateTopics entries by name."""
         self.unknown_topics: set[str] = set()
-        """The topic names that an invalid cluster file may be declaring. These topics are not auto-created."""
+        """The topics that must not be auto-created because the cluster file is invalid, and may declare settings for
+        them.
+        """
         self.defers_auto_creation = False
         """Whether the auto-creation of topics is suspended.
 

@@ -34,8 +34,10 @@ TIMEOUT_S: Final = 2.5
 UNROUTED_INTERVAL_S: Final = 30.0
 """The time between probes of a client listener that has never been reached."""
 RECENT_FAILURE_S: Final = 15.0
-"""How long a failed probe counts as recent. After a fault is fixed, this is enough time for all brokers to probe again
-and report the result."""
+"""How long after a failed probe this broker still reports the listener as having failed recently.
+
+The time is long enough for all brokers to probe again and report their results, once a fault is fixed.
+"""
 PEERS_MAX: Final = 4
 """The maximum number of machines that a broker probes, so that the cost does not grow with the cluster."""
 
@@ -158,8 +160,8 @@ class PeerProbes:
     def describe(self, responsive_s: float) -> Iterator[ListenerHealth]:
         """Yields the health of each probed listener.
 
-        `responsive_s` is the time since this process last stalled. A failure is never reported as lasting longer than
-        that, because probes also time out during a stall.
+        `responsive_s` is the time since this process last stalled. The reported duration of a failure is capped at that
+        time, because a stall of this process also makes its probes time out.
         """
         now_s = self._clock.monotonic()
         # A failure takes longer than a success, so a part of a peer's first results would look too good.

@@ -284,8 +284,8 @@ class BrokerLifecycle:
     def _on_registration_lost(self) -> None:
         """Handles STALE_BROKER_EPOCH, which means that this broker was unregistered or replaced by another process.
 
-        A broker in controlled shutdown stops, since it has nothing left to hand over. A starting broker registers
-        again, since it may have registered with another quorum (raft/second_quorum.py).
+        If the broker is in controlled shutdown, it stops, because it has nothing left to hand over. If it is starting,
+        it registers again, because its first registration may have gone to another quorum (raft/second_quorum.py).
         """
         if self._state is BrokerState.STARTING:
             self._is_registered = False

@@ -196,9 +196,9 @@ def _refuse_config_change(change: ConfigChange, requester: Requester, image: Met
 
 
 def _find_new_dead_letter_topics(change: ConfigChange, image: MetadataImage) -> Iterator[str]:
-    """Yields the dead letter topic that a group's configuration change sets, unless the group already has it.
+    """Yields the name of the dead letter topic that this change sets for a group, if it differs from the current one.
 
-    An unchanged topic needs no authorization, because tools send unchanged settings again.
+    The caller authorizes access to that topic. The current topic is skipped, because tools resend unchanged settings.
     """
     if change.resource_type != ConfigType.GROUP:
         return

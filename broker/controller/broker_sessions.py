@@ -36,8 +36,10 @@ from protocol.schema import Message
 logger = logging.getLogger(__name__)
 
 PARTITIONS_AT_ONCE: Final = 500
-"""When a broker is removed from its partitions, the number of partitions that are processed before the controller
-handles other requests in between."""
+"""The batch size, in partitions, for removing a broker from its ISRs.
+
+The controller handles other requests between the batches.
+"""
 
 
 class BrokerSessions:
@@ -129,8 +131,8 @@ class BrokerSessions:
     def _is_replaced(self, existing: BrokerRegistration, request: BrokerRegistrationRequest) -> bool:
         """Whether a new process may replace the registered broker before that broker's session expires.
 
-        It may if the old process is known to be dead: its connection is broken, and the new process holds the locks on
-        the same log directories.
+        It may if the old process is known to be dead. That takes two signs: its heartbeat connection is broken, and the
+        new process has locked one of its log directories.
         """
         is_same_place = not set(existing.directories).isdisjoint(request.log_dirs)
         return is_same_place and self._heartbeats.is_lost(existing.id, existing.epoch)

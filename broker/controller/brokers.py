@@ -207,8 +207,8 @@ def _previous_incarnation_records(
 ) -> Steps[list[VersionedRecord]]:
     """Returns records that remove a restarted broker's previous incarnation from the ISRs.
 
-    The broker also stops being an eligible leader replica wherever it may have lost records, by an unclean shutdown or
-    the loss of a log directory. `view` already has the new registration.
+    The broker may have lost records, through an unclean shutdown or a missing log directory. It is then also removed
+    from the eligible leader replicas (ELR) of the affected partitions. `view` already has the new registration.
     """
     broker_id = new.broker_id
 
@@ -235,11 +235,10 @@ def _previous_incarnation_records(
 
 
 def _is_of_restore(registration: BrokerRegistration) -> bool:
-    """Whether the registration was written by a restore from a backup.
+    """Whether this registration was written by `barnabas restore` rather than by a running broker.
 
-    Even if it was, the broker that is now registering may not have the restored data. Only its clean shutdown file
-    proves that it does. A matching directory id is not enough, because the operator can format a new voter with the
-    same id.
+    True does not mean that the broker which now registers has the restored data. The operator may have formatted a new
+    voter with the same directory id. Only the broker's clean shutdown file proves that it has the data.
     """
     return not registration.listeners
 

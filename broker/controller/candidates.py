@@ -1,10 +1,11 @@
-"""Tracks the candidates for a leader election by the longest log, and which of them provably lost no records.
+"""Tracks the replicas that take part in a leader election by the longest log.
 
-When a replica restarts after an unclean shutdown, Kafka drops it from the eligible leader replicas. Here the replica
-becomes a *candidate*, and stays one until the partition acknowledges another record.
+When a replica restarts after an unclean shutdown, Kafka drops it from the eligible leader replicas. Here it becomes a
+*candidate* instead, and stays one until the partition acknowledges another record.
 
-A candidate whose log is known to be intact is stored with its broker epoch. That epoch must be updated at every
-restart. So if a controller that does not track candidates handles a restart, the log no longer counts as intact.
+If a candidate's log is known to be intact, the candidate is stored with its broker's current epoch. The controller
+updates the stored epoch at each restart that keeps the log intact. A controller that does not track candidates leaves
+the old epoch in place, so the log then no longer counts as intact.
 """
 
 from __future__ import annotations
@@ -24,10 +25,10 @@ class Restart(NamedTuple):
     is_clean: bool
     intact: IntactLogs | None
     had_log_recovery: bool
-    """Whether the broker's previous process could report the state of its logs after a crash.
+    """Whether the broker's previous process ran a release that reports the state of its logs after a crash.
 
-    Apache Kafka and older releases cannot. They leave no proof that their logs are intact, so Kafka's election rules
-    apply to their data.
+    This is False for Apache Kafka and older Barnabas releases. They leave no proof that their logs are intact, so
+    Kafka's election rules apply to their data.
     """
 
     def has_kept(self, topic_id: Uuid, partition: int) -> bool:
@@ -55,10 +56,10 @@ def update_candidates(
     restart: Restart | None,
     partition: tuple[Uuid, int],
 ) -> list[Candidate]:
-    """Returns the candidates for electing a partition's leader by the longest log.
+    """Returns a partition's new list of candidates, the replicas whose logs an election by the longest log compares.
 
-    These are the `known` candidates, plus the replicas that are `leaving` the ISR and ELR. `cluster` must already have
-    the restarted broker's new registration.
+    The list has the `known` candidates, plus the replicas that are now `leaving` the ISR and ELR. If a broker has
+    restarted, `cluster` must already have its new registration.
     """
     epochs = {each.broker_id: each.intact_epoch for each in known}
     for each in leaving:

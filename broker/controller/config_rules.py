@@ -84,10 +84,10 @@ class NodeConfigRules:
     def inherited_value(
         self, resource: ConfigResource, key: str, broker: Mapping[str, str], cluster: Mapping[str, str]
     ) -> str | None:
-        """Returns the value that a resource inherits for a key that it does not set; None for the built-in default.
+        """Returns the value that a resource inherits for a key that it does not set. None means the built-in default.
 
-        Another broker's properties file is unknown here, so a broker fills in values from its own file before it
-        forwards a change (`broker/api/handlers/incremental_alter_configs.py`).
+        The controller cannot read the properties file of another broker. So that broker adds the values from its own
+        file to a change before it forwards the change (`broker/api/handlers/incremental_alter_configs.py`).
         """
         if resource.type == ResourceType.TOPIC:
             return self.topic_value(key, {}, broker, cluster)
@@ -146,10 +146,10 @@ class NodeConfigRules:
         return configs
 
     def _layers_with(self, cluster: Mapping[str, str], broker: Mapping[str, str]) -> ConfigLayers:
-        """Returns this node's configuration layers with the given cluster and broker settings applied.
+        """Returns this node's configuration with the dynamic `cluster` and `broker` settings applied on top.
 
-        Only settings that affect topics are applied, because another broker's other settings may conflict with this
-        node's properties file.
+        Only the settings that affect topics are applied. `broker` may belong to another broker, whose remaining
+        settings could conflict with this node's properties file.
         """
         # This is called for each partition and rarely changes, so the last result is cached.
         if self._asked != (cluster, broker):

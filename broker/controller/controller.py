@@ -338,10 +338,10 @@ class Controller:
             self._deferred.append(_DeferredResponse(offset, reply, outcome.response))
 
     def _last_deferred_offset(self) -> int:
-        """Returns the offset that the latest pending response is waiting to see committed, or -1 if no response is
-        pending.
+        """Returns the log offset that must be committed before the newest pending response can be sent.
 
-        A read-only request must wait for that offset too, because it has read uncommitted changes.
+        Returns -1 if no response is pending. The response to a read-only request waits for this offset too, because the
+        request has seen the uncommitted changes.
         """
         return self._deferred[-1].offset if self._deferred else -1
 

@@ -32,14 +32,15 @@ Response = TypeVar("Response")
 
 
 def add_min_isr_changes(view: ControllerView, result: ControllerResult[Response]) -> Steps[ControllerResult[Response]]:
-    """Returns `result` with the partition changes added that are needed when it changes min.insync.replicas or the ELR
-    feature.
+    """Adds to `result` the partition records that a change of min.insync.replicas or of the ELR feature requires.
 
-    A partition's ELR is emptied if its ISR is large enough for the leader to acknowledge records under the old or the
-    new minimum. If the minimum rises, the partition epoch is bumped, so that the leader cannot change the ISR before it
-    has read the new minimum.
+    First, a partition's ELR is emptied if its ISR meets the old or the new minimum. The leader may then acknowledge
+    records that the replicas in the ELR lack.
 
-    The records are ordered so that the cluster is safe even if they have to be split into several batches.
+    Second, if the minimum rises, the partition epoch is bumped. So the leader cannot change the ISR until it has read
+    the new minimum.
+
+    The order of the records is safe even if they are split into several batches.
     """
     if not any(_affects_min_isr(record) for record, _ in result.records):
         return result
@@ -78,12 +79,14 @@ def _affects_min_isr(record: Message) -> bool:
 
 
 def remove_stale_replicas(view: ControllerView) -> Steps[list[VersionedRecord]]:
-    """Returns records that remove doubtful replicas from the ELRs, when this controller becomes active.
+    """Returns records that remove replicas from the ELRs if they may lack data. Runs when this controller becomes
+    active.
 
-    Apache Kafka and earlier versions of Barnabas leave a replica in the ELR after a reassignment has removed it. The
-    replica stays there even if a later reassignment adds it back with an empty log. In the metadata, that looks the
-    same as a newly added replica that was really in sync. So a replica that a reassignment is adding stays in the ELR
-    only if it was the partition's last leader.
+    Apache Kafka and earlier Barnabas releases can leave such a replica in the ELR. One reassignment removes the replica
+    from the partition, but not from the ELR. A second reassignment adds it back, with an empty log.
+
+    The metadata does not distinguish this from a new replica that really was in sync. So every replica that a
+    reassignment is still adding is removed from the ELR, unless it was the partition's last leader.
     """
     records: list[VersionedRecord] = []
     for topic, index, partition in (yield from concerned_partitions(view.image, lambda each: bool(each.elr))):

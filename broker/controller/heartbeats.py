@@ -138,8 +138,11 @@ class BrokerHeartbeats:
         return entry is not None and entry.controlled_shutdown_offset >= 0
 
     def may_shut_down(self, broker: BrokerRegistration, cluster: ClusterImage) -> bool:
-        """Whether every active broker has replayed the records that moved this broker's leaderships, so that none sends
-        it requests any more."""
+        """Whether a broker in controlled shutdown may now stop.
+
+        It may once every active broker has replayed the records that moved its leaderships. From then on, no broker
+        sends it requests.
+        """
         shutdown_offset = self._entry(broker.id, broker.epoch).controlled_shutdown_offset
         return all(
             shutdown_offset <= self._entry(other.id, other.epoch).metadata_offset

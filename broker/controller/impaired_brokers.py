@@ -34,8 +34,10 @@ RESIGN_INTERVAL_S: Final = 60.0
 If it is elected again within this time, it stays active, and moves the leaderships off its broker itself.
 """
 VERDICTS_PER_ROUND: Final = 3
-"""How many times the brokers' health reports are evaluated in the time that it takes all brokers to send one heartbeat.
-A report that has changed is evaluated at once."""
+"""How often the brokers' health reports are evaluated, per round in which each broker sends one heartbeat.
+
+For example, with 30 brokers they are evaluated after every 10 reports. A changed report triggers an evaluation at once.
+"""
 
 
 class _ReceivedReport(NamedTuple):
@@ -46,10 +48,10 @@ class _ReceivedReport(NamedTuple):
     summary: object
 
     def drop_restarted_peers(self, cluster: ClusterImage) -> HealthReport:
-        """Returns the health report without its outdated probes: those of brokers that have since restarted.
+        """Returns the health report without its probes of brokers that have restarted since.
 
-        A broker's epoch is the offset of its registration record. If the report's sender had not replayed the metadata
-        up to that offset, it probed the broker's previous process.
+        A broker's epoch is the offset of its registration record. If the report's sender had not yet replayed that
+        offset, its probe was of the broker's previous process.
         """
         current = (each for each in self.report.listeners if cluster.broker_epoch(each.node) <= self.metadata_offset)
         return replace(self.report, listeners=tuple(current))
@@ -68,9 +70,10 @@ class ImpairedBrokers:
         self._resigned_s = -math.inf
         self._unjudged_reports = 0
         self._left_isrs: dict[Impairment, set[tuple[Uuid, int]]] = {}
-        """For each impaired broker, the partitions from whose ISR it has already been removed.
+        """For each impaired broker, the partitions in which it has already been removed from the ISR once.
 
-        It is not removed a second time. If it has rejoined an ISR, it is evidently able to replicate that partition.
+        If the broker rejoins one of these ISRs, it is evidently able to replicate the partition, and is not removed
+        again.
         """
         self._impairments: dict[int, Impairment] = {}
         self.demoted: dict[int, float] = {}
@@ -84,9 +87,10 @@ class ImpairedBrokers:
         self._impairments = {}
 
     def choose_impairment(self, receiver: int) -> Impairment | None:
-        """Returns the impairment to name in a heartbeat response to broker `receiver`.
+        """Returns the impaired broker to report in the heartbeat response to the broker `receiver`.
 
-        This is the receiver's own impairment if it has one, otherwise that of any other broker, or None.
+        If `receiver` is impaired itself, the result is its own impairment. Otherwise it is that of any other broker, or
+        None if all are healthy.
         """
         return self._impairments.get(receiver) or next(iter(self._impairments.values()), None)
 

@@ -81,9 +81,10 @@ class Evidence:
         return found
 
     def has_symptoms(self, node: int, ignored: Collection[Machine] = ()) -> bool:
-        """Whether any report suggests that the broker is impaired, even if that is not enough to declare it impaired.
+        """Whether any health report hints at a fault of the broker `node`, such as a hung disk or a failed probe.
 
-        Probes from the `ignored` machines do not count.
+        One hint is enough here, whereas declaring the broker impaired takes more. Probes sent from the `ignored`
+        machines do not count.
         """
         if node in self._reports and (self._has_hung_disk(node) or self._judge_outgoing(node, ignored)):
             return True

@@ -172,9 +172,9 @@ def impaired_broker_records(
 ) -> Steps[list[VersionedRecord]]:
     """Returns records that move an impaired broker's leaderships to replicas that can commit writes.
 
-    If the broker cannot replicate as a follower, it is also removed from each ISR that has enough replicas without it.
-    Those partitions are added to `left_isrs`, so that the broker is not removed again after it has caught up as a
-    follower. `others` are the other impaired brokers on the same machine, which must not become leaders.
+    A broker that cannot replicate as a follower is also removed from each ISR that is large enough without it. These
+    partitions are added to `left_isrs`. If the broker later rejoins the ISR of a partition in that set, it is not
+    removed again. `others` are the other impaired brokers on the same machine, which must not become leaders.
     """
     broker_id = impairment.node
     impaired = {broker_id, *(each.node for each in others)}

@@ -55,10 +55,12 @@ class ElectionState(NamedTuple):
     intact: Collection[int]
     """The replicas in `members` that provably still have all acknowledged records."""
     fallback: int | None
-    """The partition's last leader, which may be elected uncleanly if the other replicas do not return in time.
+    """The broker id of the partition's last leader, which is the fallback for an unclean election.
 
-    It is None if an eligible replica stopped before the leader did. That replica may have records that the leader lost
-    in its own failure.
+    If other replicas do not return in time, the election goes ahead once this broker has reported its log.
+
+    The value is None if an eligible leader replica stopped before the leader did. The leader may have lost records in
+    its crash that the eligible replica still has.
     """
     waited_s: float
 
@@ -111,13 +113,14 @@ def choose_leader(
 
 
 def _is_replaceable(broker_id: int, state: ElectionState) -> bool:
-    """Whether to skip a replica in the election because the end of its log looks damaged.
+    """Whether to leave a replica out of the election, because its log end looks corrupt and another replica can lead.
 
-    It is skipped only if another former ISR or ELR member has an equally complete log.
+    A flipped bit in the offset of the last batch can make a log seem the longest. It shows as a gap in the offsets
+    before that batch. The replica is left out only if a former ISR or ELR member without such a gap has an equally
+    complete log.
 
-    A flipped bit in the offset of the last batch can make a log seem the longest. The sign of that is a gap in the
-    offsets before the last batch. Compaction leaves gaps too, but only among old records, so another in-sync replica's
-    log would not end within such a gap.
+    Compaction leaves gaps too, but only among old records. So another in-sync replica's log would not end within a gap
+    from compaction.
     """
     report = state.reports[broker_id]
     if report.suspect_end == UNKNOWN:
@@ -146,10 +149,10 @@ def _extends(report: LogReport, last_epoch: int, end_offset: int) -> bool:
 
 
 def _log_end(report: LogReport, reports: Collection[LogReport]) -> tuple[int, int]:
-    """Returns the leader epoch and the end offset by which logs are compared.
+    """Returns (last leader epoch, end offset) of a reported log, as the key for finding the longest log.
 
-    A log that retention has emptied has no last epoch. It is given the highest epoch among the logs that end at or
-    before its own end offset, so that it does not rank below those logs.
+    A log that retention has emptied has no last epoch, and would rank below shorter logs. So it borrows the highest
+    epoch among the `reports` whose end offset is not above its own.
     """
     if report.last_epoch != UNKNOWN:
         return report.last_epoch, report.end_offset
@@ -159,8 +162,8 @@ def _log_end(report: LogReport, reports: Collection[LogReport]) -> tuple[int, in
 def add_loss(losses: tuple[Loss, ...], loss: Loss) -> tuple[Loss, ...]:
     """Returns a partition's list of recorded data losses, with `loss` appended.
 
-    An earlier loss is dropped if its end offset is unknown. It is also dropped if its end offset is at or above that of
-    the new loss, which then covers it.
+    Earlier losses that the new one makes redundant are dropped. For example, a loss of the records from offset 80 on
+    replaces an earlier loss from offset 100 on. Earlier losses at an unknown offset are dropped too.
     """
     earlier = [each for each in losses if each.end_offset != UNKNOWN and not 0 <= loss.end_offset <= each.end_offset]
     return (*earlier, loss)[-LOSSES_MAX:]

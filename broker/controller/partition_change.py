@@ -140,20 +140,22 @@ class PartitionChange:
 
     @property
     def _is_isr_stale(self) -> bool:
-        """Whether the partition has no leader, and its stored ISR lists replicas that are not known to be in sync.
+        """Whether the partition is leaderless, and its stored ISR lists replicas that may not be in sync.
 
-        This happens without the ELR feature, because the stored ISR may not be empty then. Its members are only
-        candidates for an election by the longest log.
+        Without the ELR feature, the metadata must never have an empty ISR. So the last members stay listed, although
+        they are merely candidates in a pending election by the longest log.
         """
         before = self._partition
         return bool(before.isr) and not before.has_leader and before.pending_election is not None
 
     def _empty_doubtful_isr(self) -> None:
-        """Empties the target ISR if its members cannot be trusted to be in sync. That is the case if `_is_isr_stale` is
-        true, or if the ISR is shrinking to brokers that may all be dead.
+        """Empties the new ISR if its members cannot be trusted to be in sync.
 
-        Otherwise the metadata would claim that those brokers could still acknowledge records, and the partition could
-        not recover until the last broker in the ISR came back.
+        There are two cases. In the first, the stored ISR is only a leftover (see `_is_isr_stale`). In the second, the
+        ISR is shrinking, and all its remaining brokers may be dead too.
+
+        An ISR of dead brokers would suggest that they can still acknowledge records. The partition would then have to
+        wait until the last of them came back.
         """
         if self._is_isr_stale:
             self.isr = ()
@@ -294,11 +296,11 @@ class PartitionChange:
         self._elr = tuple(replica for replica in candidates if self._keeps_log(replica))
 
     def _keeps_log(self, replica: int) -> bool:
-        """Whether the replica still has its log after this change.
+        """Whether the replica will still have its existing log after this change.
 
-        A broker deletes the log of a removed replica. If the replica's log directory is missing, the broker normally
-        creates a new, empty log. It does not do so while the partition's ISR is empty, because the old log may then be
-        needed.
+        It loses the log in two cases. If the replica is removed from the partition, its broker deletes the log. If its
+        log directory is missing, its broker creates a new, empty log. The second case applies only if the ISR is not
+        empty: with an empty ISR, the broker waits, because the old log may be needed.
         """
         if replica not in self._partition.replicas or replica not in self.replicas:
             return False
@@ -390,10 +392,10 @@ class PartitionChange:
             record.last_known_elr = list(last_known)
 
     def _last_known_leader(self) -> tuple[int, ...]:
-        """Returns the replica to elect when none is in sync or eligible, as a tuple of one broker id, or an empty
-        tuple.
+        """Returns the replica to elect as a last resort, when no replica is in sync or eligible.
 
-        This is the last known leader. If that leader has lost its log, it is the last replica that was eligible.
+        Normally that is the last known leader. If its log directory is missing, it is the last replica that was
+        eligible. The result is a tuple with that broker's id, or an empty tuple if there is no such replica.
         """
         before = self._partition
         last = self.isr[:1] or ((before.leader,) if before.has_leader else before.isr[:1] or before.last_known_elr)

@@ -40,10 +40,10 @@ class _ChangeCategory:
     """Logs the first partition changes of one kind in each period, and counts the rest for a summary line."""
 
     def __init__(self, summary: str, group: str, level: int = logging.INFO) -> None:
-        """Creates a category. `summary` and `group` are format strings for its summary line.
+        """Creates a category of partition changes.
 
-        `summary` is formatted with the number of changes. `group` is formatted with the values that a group of similar
-        changes has in common.
+        `summary` and `group` are format strings for the summary line. `summary` receives the total number of changes.
+        `group` describes one group of similar changes, and receives the values that they share.
         """
         self._summary = summary
         self._group = group
@@ -197,11 +197,11 @@ class PartitionChangeLogger:
 
 
 def _was_in_sync(before: PartitionRegistration, record: PartitionChangeRecord) -> bool:
-    """Whether the new leader has all records that were acknowledged.
+    """Whether the leader that `record` elects has all acknowledged records.
 
-    A leader from outside the old ISR and ELR can still have them. The record that completes a reassignment may add a
-    replica to the ISR, at the old leader's request, and elect it in the same step. This does not apply to a record that
-    cancels a reassignment, which may set an ISR that no leader has confirmed.
+    It has if it was in the ISR or ELR before. It also has if the record completes a reassignment: such a record can add
+    a caught-up replica to the ISR and elect it in one step. A record that cancels a reassignment gives no such
+    guarantee, because no leader has confirmed the ISR that it sets.
     """
     if record.leader in before.isr or record.leader in before.elr:
         return True

@@ -106,8 +106,11 @@ class ReplicaPlacer:
         )
 
     def _spread(self, brokers: Iterable[BrokerRegistration], replication_factor: int) -> list[int]:
-        """Returns [brokers, machines, racks]: how many of each the replicas of one partition can be spread over, using
-        only these brokers. No count exceeds the replication factor."""
+        """Returns over how many [brokers, machines, racks] one partition's replicas can be spread, using only
+        `brokers`.
+
+        For example, four brokers on two machines in one rack give [3, 2, 1] for a replication factor of 3.
+        """
         ids = [each.id for each in brokers]
         counts = len(ids), self._topology.count_machines(ids), self._topology.count_racks(ids)
         return [min(each, replication_factor) for each in counts]

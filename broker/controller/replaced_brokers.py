@@ -24,11 +24,13 @@ REPLACED_DIRECTORIES_MAX: Final = 100
 def check_not_replaced(
     image: MetadataImage, existing: BrokerRegistration, request: BrokerRegistrationRequest, voter_directory: Uuid | None
 ) -> Steps[None]:
-    """Rejects the registration of a broker whose log directories have been replaced, by raising ApiError.
+    """Raises ApiError if a broker tries to register with old log directories that newer ones have replaced.
 
-    There are two exceptions. The registration is accepted if one of the directories is still this node's voter
-    directory in the quorum. It is also accepted if the broker's address is unchanged and a leaderless partition needs
-    those directories, which happens after a start with the wrong disk.
+    The old directories are still accepted in two cases:
+
+    - One of them is this node's voter directory in the metadata quorum.
+    - The broker's address is unchanged, and a leaderless partition needs the old directories. This happens if the
+      broker was once started with the wrong disk.
     """
     if not existing.has_replaced(request.log_dirs) or voter_directory in request.log_dirs:
         return
@@ -44,11 +46,10 @@ def check_not_replaced(
 
 
 def list_replaced_directories(existing: BrokerRegistration, directories: list[Uuid]) -> tuple[Uuid, ...]:
-    """Returns the ids of the log directories to store as replaced, when a registered broker registers again with
-    `directories`.
+    """Returns the updated list of a broker's replaced log directories, when it registers again with `directories`.
 
-    If the broker has none of its former directories, its disks were replaced, and the former directories are added to
-    the list.
+    If all of `directories` are new, the broker's disks were replaced. The directories of its previous registration are
+    then added to the list. Otherwise the list stays as it is.
     """
     known = {*existing.directories, *existing.replaced_directories}
     # A restore writes registrations without listeners. Their directories are up to date, and have yet to start.
