@@ -7,8 +7,9 @@ run it.
 Restored nodes refuse to talk to nodes of the original cluster or of another restore, and vice versa, and log why.
 Apache Kafka and Barnabas 0.1 make no such check.
 
-A controller that has a backup URL but no data may have lost its disk. So it does not create a new cluster if the URL
-holds a backup or cannot be read; it waits for a running cluster instead. The rule is looser for a formatted node that
-is both a broker and the only controller. Such a node waits only if it can read the backup, and the backup is from a
-cluster with several brokers.
+A controller that has a backup URL but no data may have lost its disk, and must then not create a new cluster. So if the
+URL holds a backup, or cannot be read, the controller waits to join a running cluster.
+
+A looser rule applies to a formatted node that is both a broker and the only controller. That node waits only if it
+finds a readable backup of a cluster with several brokers.
 """

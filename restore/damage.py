@@ -35,10 +35,9 @@ class Loss(msgspec.Struct, frozen=True, order=True):
     end_offset: int
     reason: str
     is_aborted: bool = False
-    """Whether the loss is an aborted transaction, rather than missing records.
+    """Whether this entry describes a transaction that the restore has aborted, rather than missing records.
 
-    If True, the records in the offset range are restored, but one producer's transaction is aborted. The records of
-    other producers stay valid.
+    If True, all records in the offset range are restored. Only those of that one transaction count as aborted.
     """
 
 
@@ -151,8 +150,9 @@ def _has_valid_checksums(data: bytes) -> bool:
 def _confirmed(batches: Sequence[RecordBatch], expected: Range) -> Iterator[RecordBatch]:
     """Yields the batches whose offset and leader epoch are plausible. The CRC covers neither field.
 
-    An offset is plausible if the batch adjoins a neighbouring batch or an end of the `expected` range. An epoch is
-    plausible if it equals a neighbour's epoch or the last epoch of the range.
+    The offset is plausible if there is no gap to the previous or the next batch, or if the batch is at the start or end
+    of the `expected` range. The epoch is plausible if a neighbouring batch has it too, or if it is the range's last
+    epoch.
     """
     for number, batch in enumerate(batches):
         neighbours = [*batches[max(number - 1, 0) : number], *batches[number + 1 : number + 2]]

@@ -27,8 +27,8 @@ Reading them is cheaper than another request.
 _SPAN_MAX: Final = RELATIVE_OFFSET_MAX // 2
 """The most offsets that one restored segment may span.
 
-This is half of what an offset index can address. The margin is needed because the segment's base offset may be lower
-than its first record's offset.
+This is half of what an offset index can address. The index counts from the segment's base offset, which may lie before
+the first record, so some margin is needed.
 """
 
 
@@ -40,9 +40,10 @@ class SegmentLayout(NamedTuple):
     """
     ranges: Sequence[Range]
     is_trimmed: bool = False
-    """Whether the downloaded batches before `base_offset` must be dropped.
+    """Whether the downloaded data may begin with batches before `base_offset`, which must be dropped.
 
-    If True, the segment consists of a single backed-up range.
+    This is set for the first segment after the part of the log that is in tiered storage. That segment is made from a
+    single range of the backup.
     """
 
 

@@ -76,8 +76,8 @@ def build_log(
     """Turns a partition's downloaded files into a complete, synced log. Raises DamagedLogError if log recovery rejects
     any downloaded batch.
 
-    If the backup point is incomplete, `stale_ends` has the end offsets of the logs whose data is older than the rest.
-    The transactions that are aborted because of lost offsets are added to `losses`.
+    In an incomplete backup point, some logs are older than the rest, and `stale_ends` has their end offsets. If a
+    transaction has to be aborted because offsets are lost, it is added to `losses`.
     """
     directory, layout, _, _, tiered = download
     name = layout.name.topic_partition
@@ -167,9 +167,10 @@ def _end_transactions(log: Log, plan: RestorePlan, aborted: Collection[int]) -> 
 def _reset_sequences(log: Log) -> None:
     """Removes the idempotent producers from a restored log's producer state.
 
-    A producer that survived the original cluster continues with a higher sequence number than the restored log has. A
-    broker accepts such a gap only from a producer that it does not know. The partition's other replicas forget the
-    producers when they become its leader.
+    A producer that is still running may have sent more batches after the backup point. Its next sequence number would
+    then leave a gap in the restored log. A broker accepts such a gap only from a producer that it does not know.
+
+    The partition's other replicas remove the producers when they become its leader.
     """
     state = log.producer_state
     if state.producers:

@@ -29,11 +29,13 @@ _COMMIT_KEY, _ABORT_KEY = (
 def abort_transactions_at_gaps(
     files: Files, directory: str, name: TopicPartition, missing: Sequence[range], open_before: Mapping[int, int]
 ) -> Iterator[tuple[int, Loss]]:
-    """Aborts each transaction that was open at a range of lost offsets, by rewriting its producer's next marker as an
-    abort marker. Yields the producer id and the offsets of each such transaction. The caller must abort the
-    transactions that have no later marker.
+    """Aborts each transaction whose commit or abort marker may be among the `missing` offsets.
 
-    `open_before` has the first offsets of the transactions that began in tiered storage, by producer id.
+    These are the transactions that are open where a range of missing offsets begins. The producer's next marker in the
+    log is rewritten as an abort marker. If there is no next marker, the caller must append one.
+
+    Yields (producer id, loss) for each of these transactions. `open_before` maps producer ids to the first offsets of
+    the open transactions that began in tiered storage.
     """
     gap_starts = {each.start for each in missing}
     spans = {producer_id: (offset, offset + 1) for producer_id, offset in open_before.items()}

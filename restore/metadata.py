@@ -94,10 +94,10 @@ def _is_tiered(values: Mapping[str, str]) -> bool:
 
 
 def _with_schemas_topics(image: MetadataImage, plan: RestorePlan) -> MetadataImage:
-    """Returns the metadata with an empty topic added for each schema registry topic that the backup point lacks.
+    """Returns the metadata with an empty topic for each schema registry topic that was created after the backup point.
 
-    Such a topic was created after the point. The restore needs it to record the highest schema ids, so that no id is
-    assigned twice.
+    The restore writes the highest used schema ids to each registry topic, so that no id is assigned twice. So the topic
+    must exist even if the point lacks it.
     """
     topics, configs = dict(image.topics.by_name), dict(image.configs.resources)
     for name in sorted(plan.highest_schema_ids.keys() - topics.keys()):
@@ -110,9 +110,9 @@ def _with_schemas_topics(image: MetadataImage, plan: RestorePlan) -> MetadataIma
 def _registration(broker_id: int, plan: RestorePlan, directory: Uuid) -> BrokerRegistration:
     """Returns the registration of a restored broker, which starts out fenced.
 
-    The registration has no listeners, which tells the controller that it comes from a restore
-    (`broker/controller/brokers.py`). By comparing directory ids, the controller can then detect a broker that was
-    formatted instead of restored, and keep it from leading with empty logs.
+    The registration has no listeners, by which the controller recognizes that a restore wrote it
+    (`broker/controller/brokers.py`). When the broker starts, the controller compares its directory id with `directory`.
+    A different id means that the broker was formatted instead of restored, and must not lead with its empty logs.
     """
     return BrokerRegistration(
         id=broker_id,

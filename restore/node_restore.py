@@ -87,10 +87,10 @@ class NodeRestore:
         self.losses = Losses(skips_damage=skips_damage)
         self._holes: dict[str, list[Hole]] = {}
         self._may_repeat_writes = False
-        """Whether the download has resumed after an interruption, and has not synced since.
+        """Whether this download has resumed an interrupted attempt, and has not synced its files yet.
 
-        The data written in this phase may repeat writes whose sync failed in the interrupted attempt. A plain sync is
-        not enough to make such data durable.
+        It may then be rewriting data whose sync failed in the interrupted attempt. After a failed sync, a plain second
+        sync is not enough to make the data durable.
         """
         self._logs = _spread(list(self._led_logs(image)), node.config.log_dirs)
         self._reads = list(plan_reads(self._destinations()))

@@ -12,11 +12,12 @@ from config.single_node import CLUSTER_ID_KEY
 
 class LackingSettings(NamedTuple):
     safer: dict[str, str]
-    """The retention and durability settings that this node needs in order to be as safe as the original cluster, by
-    key.
+    """The retention and durability settings in which this node is less safe than the original cluster.
+
+    Each key maps to the value that would make the node as safe.
     """
     for_start: dict[str, str]
-    """The subset of `safer` for which the user has set no value on this node."""
+    """The entries of `safer` whose keys the user has not set in this node's configuration."""
     others: list[str]
     """The original cluster's other settings that this node lacks, each as KEY=VALUE.
 

@@ -149,10 +149,11 @@ class Planner:
         """Returns the number of the backup point from which to read the plan's records, or None if no such point is
         left.
 
-        Normally this is `plan.point`. But the nodes that were restored first may already be running, and may expire
-        that point before the last node is restored. In that case, the result is the copy of the point that the restore
-        appended to the backup. The copy does not expire, because it remains the last complete point as long as any
-        partition waits for a node that is not restored yet.
+        Normally this is `plan.point`. But the nodes that were restored first may already be running, and may have
+        deleted that point as expired. The result is then the copy of the point that the restore appended to the backup.
+
+        That copy cannot expire while any partition still waits for a node to be restored. Until then the cluster cannot
+        write a newer complete point.
         """
         latest = self._latest
         if plan.point >= latest.oldest:
@@ -343,8 +344,8 @@ class Planner:
     def request_upload(self, plan: RestorePlan, changed: Collection[PartitionKey]) -> None:
         """Appends a backup point that makes the restored cluster upload the `changed` partitions again.
 
-        Otherwise the backup would keep the old data of these partitions, including damaged ranges, and commit markers
-        that the restore has turned into abort markers.
+        The logs of these partitions now differ from the backup. Without a new upload, the backup would keep its damaged
+        ranges, and also the commit markers that the restore has turned into abort markers.
         """
         for _ in range(_APPEND_ATTEMPTS if changed else 0):
             latest = self._latest_of(plan)
@@ -389,9 +390,9 @@ class Planner:
 
 
 def current_plan(chain: Chain, latest: PointHeader) -> RestorePlan | None:
-    """Returns the plan of the restore that created the cluster which now writes this backup.
+    """Returns the plan of the last restore that took over this backup.
 
-    Returns None if no restore created that cluster. Raises BackupFormatError.
+    Returns None if the backup is written by a cluster that was not created by a restore. Raises BackupFormatError.
     """
     if latest.generation_start == FIRST_NUMBER:
         return None  # No restore writes the first point, which may have expired and need not be readable.

@@ -129,9 +129,10 @@ def restore(
 
 
 def _check_unused(fork_store: ObjectStore, plan: RestorePlan, nodes_count: int) -> None:
-    """Raises RestoreError if the location for a forked cluster's new backup is already in use.
+    """Raises RestoreError if `fork_store` already holds a backup.
 
-    Nodes of the same fork that were restored and started earlier may have written there, which is allowed.
+    A fork is an independent copy of the cluster, and needs an empty location for its own backup. The fork's own backup
+    is allowed there, because some of its nodes may have been restored and started earlier.
     """
     latest = Chain(fork_store).latest()
     if latest is not None and (latest.generation != plan.generation or len(plan.brokers) <= nodes_count):

@@ -16,10 +16,11 @@ from restore.plan import SCHEMA_ID_GAP
 
 
 def raised_ids(records: Iterable[Record], earlier: Mapping[str, int]) -> dict[str, int]:
-    """Returns, for each schema context, the highest schema id that the restored registry must treat as used.
+    """Returns the schema id above which the restored registry may assign new ids, for each schema context.
 
-    `records` are those of the registry's topic, in any order. `earlier` is this function's result from the previous
-    restore. It is needed because the records that the previous restore wrote may not have been backed up yet.
+    This is the highest known id plus SCHEMA_ID_GAP. Known ids come from `records`, which are the records of the
+    registry's topic in any order. They also come from `earlier`, this function's result in the previous restore,
+    because the records written by that restore may not have reached the backup.
     """
     state = State(Config())
     for record in records:

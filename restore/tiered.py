@@ -141,8 +141,10 @@ class TieredSource:
             yield LogSource(name, backup, self.part_of(name, backup, losses))
 
     def part_of(self, name: TopicIdPartition, backup: PartitionBackup, losses: Losses) -> TieredPart | None:
-        """Returns the part of a log that is in tiered storage, up to its last usable segment; None if the backup has
-        the whole log.
+        """Returns the part of a partition's log that is in tiered storage, or None if the backup has the whole log.
+
+        If the newest remote segments are missing or damaged, the part ends before them, and their offsets are reported
+        to `losses`.
         """
         start_offset = backup.log_start_offset
         if backup.tiered_end_offset <= start_offset:

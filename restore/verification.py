@@ -214,9 +214,10 @@ class _Verifier:
     def _unread(
         self, partitions: Callable[[], Iterable[PartitionBackup]], *, is_full: bool = False
     ) -> Iterator[Read[None]]:
-        """Yields the read requests for the ranges that have not been read yet.
+        """Yields read requests for the partitions' backed-up byte ranges, skipping the ranges that are already
+        verified.
 
-        To limit memory, the objects are handled in groups, and the partitions are decoded again for each group.
+        To limit memory, it handles one group of objects at a time, and calls `partitions` again for each group.
         """
         before, after = self._read_ranges, dict[str, bytearray]()
         counts: Counter[str] = Counter()

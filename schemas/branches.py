@@ -43,10 +43,11 @@ def remove_branch_names(type_: FieldType, value: Any) -> Any:
 
 
 def find_changed_branch(writer: FieldType, target: FieldType) -> tuple[str, str] | None:
-    """Checks whether a record that was written with the schema `writer` would land in the wrong union branch if its
-    JSON were encoded with the schema `target`.
+    """Checks whether converting values from the schema `writer` to `target` could pick the wrong union branch.
 
-    Returns the names of the correct record type and of the wrongly chosen one, or None if no record would.
+    The conversion goes through JSON, and the encoder picks among a union's record types by their field names. Suppose
+    that `Cat` has gained a field in `target`. An old `Cat` value may then fit `Dog` better, and the result is the pair
+    of the names `Cat` and `Dog`. Returns None if there is no such risk.
     """
     written = {each.label: each.members.keys() for each in _walk(writer) if each.kind is Kind.RECORD}
     for union in find_unions(target):

@@ -29,11 +29,12 @@ _SCALARS: Final[dict[Kind, Any]] = {
 
 
 def example_of(schema: Schema, message: str | None = None) -> Any:
-    """Returns an example value for the schema.
+    """Returns an example value for the schema, normally with its optional fields.
 
-    The example includes the optional fields, unless it is valid only without them. If it is invalid either way, because
-    of rules such as a `pattern`, it includes them too. Raises InvalidValueError if the schema defines no value type,
-    such as a Protobuf file without messages.
+    The optional fields are left out if that turns an invalid example into a valid one. The result can still be invalid,
+    for example because of a `pattern`.
+
+    Raises InvalidValueError if the schema defines no value type, such as a Protobuf file without messages.
     """
     root = schema.value_type(message)
     examples = [_Builder(schema.schema_type, depth).build(root, 0) for depth in (_OPTIONAL_DEPTH, 0)]

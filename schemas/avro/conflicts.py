@@ -45,11 +45,11 @@ class Conflicts:
                 raise InvalidValueError(f"Clients would read another value. {describe_conflict(name)}")
 
     def check_read(self, data: bytes) -> None:
-        """Checks that a consumed value is unambiguous, if the schema's references define a type in conflicting ways.
+        """Raises InvalidValueError if other clients could decode `data` to a different value than this schema does.
 
-        The bytes are decoded with this schema's own definition of the type, and with each conflicting one. Raises
-        InvalidValueError if at least one conflicting definition can decode them, and none gives the same value as the
-        schema's own.
+        This can happen if the schema's references define one type name in several ways. The data is decoded with each
+        conflicting definition, and the definitions that fail are ignored. If any succeed, one of them must give the
+        same value as this schema's own definition.
         """
         own = self._read(self._own, data)
         for name, decoders in self._decoders.items():

@@ -21,8 +21,10 @@ class Decoder:
     def __init__(self, plain: Encoder | None, override: Type | None = None) -> None:
         """Creates a decoder.
 
-        To decode to plain JSON, pass the encoder for plain JSON as `plain`. With None, the decoder returns Avro's JSON
-        encoding. If `override` is given, it is used in place of every type that has its name.
+        With `plain=None`, the decoder produces Avro's JSON encoding, in which a union is `{"branch": value}`. To get
+        plain JSON instead, pass the matching encoder as `plain`.
+
+        `override` is another definition of a named type. The decoder uses it wherever that name occurs.
         """
         self._plain = plain
         self._override = override

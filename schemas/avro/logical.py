@@ -163,11 +163,10 @@ def _decimal_text(scale: int, raw: bytes) -> str | None:
 
 
 def _padded_if_numeric(raw: bytes) -> str | None:
-    """Returns a decimal's raw bytes as a string with a zero byte in front, if the bytes happen to look like a number.
-    Otherwise returns None.
+    """Returns a decimal's raw bytes as a string that cannot be mistaken for digits, or None if there is no such risk.
 
-    For example, the single byte 0x31 is the value 49, but looks like "1". The leading zero byte removes this ambiguity
-    without changing the value.
+    For example, the single byte 0x31 is the value 49, but as a string it reads "1". The result has a zero byte in
+    front, which removes the ambiguity without changing the value.
     """
     text = raw.decode("latin-1")
     return f"\0{text}" if _NUMERIC.fullmatch(text) else None

@@ -89,8 +89,9 @@ class Union:
             raise MismatchError(f"fits no branch of {self._type}", value)
 
     def needs_name(self, out: Output, index: int, value: Any, depth: int) -> bool:
-        """Whether a value of branch `index` must be wrapped in its branch's name, because `write` would otherwise
-        reject it or choose another branch.
+        """Whether a decoded value of the branch `index` must be shown as `{"branch": value}`.
+
+        The wrapper is needed if encoding the bare value again would fail, or would choose another branch.
         """
         try:
             if self._named(value) and self._has_needed_name(out, value, depth):
@@ -152,9 +153,10 @@ class Union:
         return self._by_name.get(next(iter(value)), []) if isinstance(value, dict) and len(value) == 1 else []
 
     def _bare(self, out: Output, value: Any, depth: int, errors: list[Any], known: int | None = None) -> _Fits:
-        """Returns the best-ranked branches that an unwrapped value fits.
+        """Returns the union branches that fit a value best, each with the value's encoded bytes.
 
-        The branch with the index `known` is assumed to fit, and is not tried.
+        The value has no `{"branch": ...}` wrapper. More than one result means a tie. If the caller already knows a
+        branch that fits, it passes the index as `known`. That branch is not tried again, and its bytes are empty.
         """
         candidates = self._candidates.get(float if isinstance(value, float) else type(value), [])
         out.spend(len(candidates) // 16)

@@ -158,11 +158,14 @@ class _Comparison:
     def _find_partner(
         self, index: int, reader: Shape, writer: Shape, partners: dict[int, int], tried: set[int]
     ) -> Walk[bool]:
-        """Tries to pair the writer's branch `index` with a compatible branch of the reader, as one step of a maximum
-        bipartite matching.
+        """Tries to pair the writer's branch `index` with a compatible branch of the reader, and returns whether it
+        could.
 
-        `partners` maps each reader branch that is already paired to its writer branch. Branches mostly keep their
-        order, so the search begins after the last partner, and tries unpaired branches first.
+        This is the augmenting-path step of a maximum bipartite matching, so it may rearrange earlier pairs. `partners`
+        has the pairs so far, as a map from reader index to writer index.
+
+        Branches mostly keep their order between versions. So the search starts after the reader branch that was paired
+        last, and tries unpaired branches first.
         """
         start = next(reversed(partners), -1) + 1
         for taken in (False, True):
@@ -179,8 +182,10 @@ class _Comparison:
         return False
 
     def _cause(self, reader: Shape, writer: Shape, partners: dict[int, int]) -> Walk[Fault | None]:
-        """Explains why branches could not be paired: returns the first incompatibility between an unpaired writer
-        branch and an unpaired reader branch of the same kind, or None.
+        """Returns an incompatibility that explains why a branch of the writer found no partner in the reader, or None.
+
+        It takes the first unpaired writer branch for which the reader has an unpaired branch of the same kind, and
+        compares the two.
         """
         matched = set(partners.values())
         free = [self._shapes.of(each) for index, each in enumerate(reader.branches) if index not in partners]
@@ -252,10 +257,10 @@ class _Comparison:
         return faults
 
     def _check_covered(self, schema: Node, writer: Shape, step: Step) -> Faults:
-        """Checks a property or array item that the reader's schema declares, but the writer's does not.
+        """Checks a property or array item that only the reader's schema declares.
 
-        The writer may still have written it, as an additional property or item. So the reader's `schema` must accept
-        every value that the writer allowed there.
+        The writer's data may still contain it, for example under `additionalProperties`. The reader's `schema` for it
+        must accept every value that the writer allowed there.
         """
         before = self._schema_for_others(writer, step)
         faults: list[Fault] = (yield self._compare(schema, before, step)) if before else []
@@ -386,10 +391,11 @@ def _each_item(shape: Shape) -> Node | None:
 
 
 def _rest(shape: Shape) -> tuple[Node | None, Node | None]:
-    """Returns the subschemas for the undeclared members of an object or array, as (additional, unevaluated).
+    """Returns the two subschemas that apply to the undeclared members of an object or array.
 
-    For an object, these are `additionalProperties` and `unevaluatedProperties`. An absent subschema is None. An
-    additional subschema of `true` is None too, because it means the same.
+    For an object, they are (`additionalProperties`, `unevaluatedProperties`). For an array, they are the corresponding
+    keywords for items. A missing keyword gives None. The first result is also None if its value is `true`, which allows
+    everything just as a missing keyword does.
     """
     if shape.kind == "object":
         additional, unevaluated = shape["additionalProperties"], shape["unevaluatedProperties"]
@@ -416,7 +422,7 @@ def _has_default(node: Node) -> bool:
 def _is_bytes(shape: Shape) -> bool:
     """Whether a subschema has `"connect.type": "bytes"`.
 
-    Kafka Connect has used different JSON types for such fields over time, so two of them count as compatible whatever
-    their JSON types are.
+    Kafka Connect has changed the JSON type of its bytes fields over time. So two subschemas with this marker count as
+    compatible even if their JSON types differ.
     """
     return isinstance(shape.node.source, dict) and shape.node.source.get("connect.type") == "bytes"

@@ -144,10 +144,10 @@ class _Comparison:
         return []
 
     def _types(self, read: _Type, written: _Type) -> Walk[tuple[str | None, list[Incompatibility]]]:
-        """Compares a field's type in the reader's and the writer's schema.
+        """Compares a field's type in the reader's and the writer's schema, and returns (error type, details).
 
-        Returns Confluent's error type, or None if the types are compatible. If the field is an imported message, the
-        second result lists the incompatibilities inside that message.
+        The error type is Confluent's name for the incompatibility, or None if the types are compatible. The details are
+        empty unless the field's type is an imported message. They then list the incompatibilities inside that message.
         """
         if read.kind != written.kind:
             return "FIELD_KIND_CHANGED", []

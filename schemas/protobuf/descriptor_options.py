@@ -58,8 +58,9 @@ def read_options(element: Any) -> list[Option]:
 
 
 def _in_confluents_order(meta: dict[str, Any]) -> dict[str, Any]:
-    """Orders the entries of a meta option's parameters as Confluent prints them: the value before the key for a
-    decimal's precision and scale, and otherwise the key first.
+    """Reorders each key-value pair in the `params` of Confluent's meta option, to match Confluent's printed schema.
+
+    Confluent normally prints `key` before `value`. For the parameters `precision` and `scale`, it prints `value` first.
     """
     for index, pair in enumerate(meta.get("params", ())):
         keys = ("value", "key") if pair.get("key") in ("precision", "scale") else ("key", "value")

@@ -89,8 +89,8 @@ class Codec:
     def decode(self, data: bytes, json_names: bool) -> Any:
         """Decodes message indexes and a message to a JSON value.
 
-        If the message is not the first one in the .proto file, the value may get an `@type` key. Without that key,
-        `encode` would take the value for the first message.
+        `encode` assumes by default that a value is of the first message type in the .proto file. If the value is of
+        another type but has only fields that the first type has too, it gets an `@type` key with its real type.
         """
         try:
             indexes, start = _read_indexes(data)
