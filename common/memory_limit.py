@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import Final
 
 REFRESH_S: Final = 5
-"""How long the memory limit is cached, in real time.
+"""How long the memory limit is cached, in seconds of real time.
 
-Simulated time would not help, because a simulated node asks thousands of times per real second.
+The simulator's clock is not used. It runs so fast that the limit would be read thousands of times per real second.
 """
 
 

@@ -61,8 +61,8 @@ class PeerErrorLog:
         `subject` and `cause` together form a sentence, such as "controller 2 at host:9093" and "cannot be reached". A
         changed `cause` is logged without waiting for the one-minute interval, but a changed `detail` is not.
 
-        `lasted_s` says how long the current error has lasted. Pass it if unrelated errors share a key, so that several
-        brief errors are not mistaken for one long error.
+        By default, an error's duration counts from the first report with its `key`. If unrelated errors share a key,
+        pass the real duration as `lasted_s`. Otherwise several brief errors would look like one long error.
         """
         now_s = self._now_s()
         self._forget(now_s)

@@ -22,9 +22,9 @@ if TYPE_CHECKING:
 NEXT_ADDRESS_S: Final = 0.25
 """How long an attempt runs alone, before the host's next address is tried too."""
 _WAIT_S_MAX: Final = 86_400
-"""The longest timeout that is passed to a selector, because selectors reject very long ones.
+"""The longest timeout, in seconds, that this module passes to a selector, because selectors reject huge timeouts.
 
-The limit has no other effect, since the kernel gives up on a connection attempt much earlier.
+A connection attempt is never cut short by this limit, since the kernel gives up much earlier.
 """
 
 

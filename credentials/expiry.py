@@ -15,10 +15,9 @@ class Expiry(NamedTuple):
     is_authority: bool
     expires_ms: int
     lifetime_ms: int | None = None
-    """The certificate's total validity period.
+    """The length of the certificate's validity period, or None for a CA certificate.
 
-    It is set only for the key store's own certificate, and not for CAs, because only that one may be renewed
-    automatically.
+    It is needed only for the key store's own certificate, which may be renewed automatically.
     """
 
 
@@ -26,8 +25,8 @@ def find_expiries(stores: Stores) -> tuple[Expiry, ...]:
     """Returns when the key's certificate expires, and the earliest expiry among the CAs that it depends on.
 
     A trust store often holds expired CAs that nobody uses, or both the old and the renewed certificate of a CA. These
-    must not cause a warning. So only two kinds of CA certificate are considered: the newest certificate of each issuer
-    in the key's chain, and the trusted certificate that expires last.
+    must not cause a warning. So for each issuer in the key's chain, only its newest certificate counts. Of the trust
+    store as a whole, only the certificate that expires last counts.
     """
     return _find_expiries(tuple(stores.key.certificates if stores.key else ()), tuple(stores.trusted or ()))
 

@@ -30,9 +30,10 @@ class ClientContext(ssl.SSLContext):
     checks_hosts = True
     key: KeyEntry | None = None
     alternatives: Sequence[ClientContext] = ()
-    """If the key store has several keys, a TLS context for each of the other keys.
+    """The TLS contexts for the key store's other keys, one for each key.
 
-    A connection switches to one of them if the server asks for a certificate from that key's CA.
+    During the handshake, the server names the CAs that it accepts. If another key's certificate fits better, the
+    connection switches to that key's context.
     """
 
     def wrap_bio(self, incoming: ssl.MemoryBIO, outgoing: ssl.MemoryBIO, *more: Any, **options: Any) -> ssl.SSLObject:

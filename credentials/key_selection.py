@@ -58,8 +58,9 @@ def parse_request(message: bytes, *, is_tls_1_3: bool) -> CertificateRequest:
 def select_key(chains: Sequence[Sequence[Certificate]], request: CertificateRequest, now: datetime) -> int:
     """Returns the index of the certificate chain that the client should present.
 
-    Unlike Java, this prefers a certificate that is currently valid. If no chain matches the request, it returns 0, so
-    that the server reports an unknown CA rather than a missing certificate.
+    Unlike Java, this prefers a certificate that is currently valid. If no chain matches the request, the result is 0.
+    Presenting the first chain anyway gives a more helpful error: the server reports an unknown CA rather than a missing
+    certificate.
     """
     fitting = [
         index

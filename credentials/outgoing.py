@@ -36,9 +36,9 @@ class SaslClient(Protocol):
 
 
 Run = Callable[[Callable[[str], SaslClient], str], Awaitable[SaslClient]]
-"""A function that creates a SASL client on a worker thread.
+"""The type of a function `run(create, host)` that calls the blocking `create(host)` on a worker thread.
 
-Its arguments are the blocking function that creates the client, and the host name to pass to it.
+Its result is the new SASL client.
 """
 
 

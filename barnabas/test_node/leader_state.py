@@ -30,7 +30,11 @@ _DONE: Final = (2, 4)
 
 
 def is_ready(node: Node, request: LeaderRequest) -> bool:
-    """Whether this node leads all of the request's partitions, and knows all that earlier leaders have committed."""
+    """Whether this node can give an up-to-date answer for all of the request's partitions.
+
+    It must lead them, and its high watermarks must have caught up after the election. For an internal topic, the
+    coordinator must also have loaded the partitions.
+    """
     broker = node.broker
     coordinators: dict[str, Coordinator[Any]] = {
         GROUP_METADATA_TOPIC: broker.groups,

@@ -162,10 +162,10 @@ class InternalRequests:
                 await asyncio.sleep(RETRY_S)
 
     def _skip_deleted(self, topic: str, partition: int, offset: int) -> int:
-        """Returns the log start offset, at which reading continues after a fetch has failed with OFFSET_OUT_OF_RANGE.
+        """Returns the log start offset, to continue there after a fetch at `offset` failed with OFFSET_OUT_OF_RANGE.
 
-        The failed fetch does not report that offset. Raises ApiError if `offset` was not before the log's start, but
-        past its end.
+        The fetch response does not have the log start offset. Raises ApiError if the fetch failed because `offset` is
+        past the end of the log.
         """
         start_offset = self._replicas.replica(topic, partition).log.log_start_offset
         if offset >= start_offset:

@@ -108,10 +108,10 @@ class Broker(Helpers):
         self.start()
 
     def _end_test(self) -> None:
-        """Cleans up after a test: removes all faults, or resets the broker if it is down or paused.
+        """Cleans up after a test. It removes all faults, or resets the broker if the test left it down or paused.
 
-        This cannot wait for the next test's reset, because module- and session-scoped fixtures may use the broker
-        first.
+        The next test resets the broker too, but that would be too late: module- and session-scoped fixtures may use the
+        broker before that test starts.
         """
         with suppress(BrokerError, OSError):  # The next reset tries again, and reports it.
             if self._running:

@@ -38,10 +38,11 @@ These variables would slow the node down, turn its warnings into errors, or put 
 
 @functools.cache
 def defers_to_bundled_copy() -> bool:
-    """Whether this is the separate `pytest_barnabas` distribution, and the full `barnabas` package is installed too.
+    """Whether this copy of the code should hand over to `barnabas.testing`.
 
-    In that case, both import names must give the same classes. Otherwise, whether `except BrokerError` works would
-    depend on which plug-in pytest happened to load.
+    That is the case if this copy is the separate `pytest_barnabas` distribution, and the full `barnabas` package is
+    installed too. Both import names must then give the same classes. Otherwise `except BrokerError` might miss the
+    error, depending on which plug-in pytest loaded.
     """
     package = None if _IS_BUNDLED else _package_folder("barnabas")
     if package is None or not (package / "testing").is_dir():

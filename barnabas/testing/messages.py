@@ -121,9 +121,10 @@ class Read(LeaderRequest):
 
 @dataclass
 class Committing(LeaderRequest):
-    """Requests the transactional ids whose commit is still in progress for `written_topic`.
+    """Requests the transactional ids whose commit is not yet visible in `written_topic`.
 
-    This node has decided to commit them, but their commit markers may not be in that topic yet.
+    The transaction coordinator on this node has decided to commit these transactions, but may not have written their
+    commit markers to that topic yet.
     """
 
     written_topic: str
@@ -158,8 +159,8 @@ class Encode:
 class Committed(LeaderRequest):
     """Requests a group's committed offsets, as (topic, partition, offset) tuples.
 
-    The request names the partitions of `__consumer_offsets` to look in. The result is empty if none of them stores the
-    group.
+    The node searches the partitions of `__consumer_offsets` that the request names. The result is empty if the group is
+    in none of them.
     """
 
     group: str
