@@ -92,8 +92,9 @@ class GcScheduler:
 def count_objects() -> int:
     """Counts the objects that the garbage collector tracks.
 
-    The list of objects is built, counted and freed without releasing the GIL. The list refers to tuples that other
-    threads are still building, and such a thread would fail if it resized its tuple while the list exists.
+    The list from `gc.get_objects` is built, counted and freed in one step that does not release the GIL. That matters
+    because the list refers to tuples that other threads are still building. Python cannot resize a tuple that has a
+    second reference, so such a thread would fail if it ran while the list exists.
     """
     return next(map(len, iter(gc.get_objects, None)))
 

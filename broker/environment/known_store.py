@@ -28,7 +28,7 @@ class KnownStore(msgspec.Struct, frozen=True, omit_defaults=True):
     """The id of the store that was replaced at `replaced_ms`. Kept for as long as the replacement is reported."""
     replaced_ms: int = 0
     metadata_records: tuple[tuple[int, int, int], ...] = ()
-    """The offset, epoch and timestamp of the metadata records that this broker's last backup points refer to."""
+    """The metadata records that this broker's latest backup points refer to, each as (offset, epoch, timestamp)."""
     is_encrypted: bool = False
     """Whether the backup at this URL is encrypted. This is remembered here because a store that has been emptied no
     longer shows it."""
@@ -50,8 +50,8 @@ class KnownStoreFile:
     async def observe(self, store_id: str, now_ms: int, window_ms: float) -> None:
         """Records the id of the store that is now at the URL.
 
-        If the id has changed, the former id is remembered too, until the former store is back or `window_ms` has
-        passed.
+        If the id has changed, the previous id is kept as `former_id`. It is forgotten after `window_ms`, or when the
+        previous store is back at the URL.
         """
         known = self.store
         if store_id not in (known.id, known.former_id):

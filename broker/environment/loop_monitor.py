@@ -34,8 +34,10 @@ class LoopMonitor:
 
     @property
     def responsive_s(self) -> float:
-        """The seconds since the event loop last stalled. It is 0 while the timer is overdue, because other callbacks
-        may run first after a stall.
+        """The seconds since the event loop last stalled.
+
+        It is 0 while this monitor's timer is overdue. The loop has then just stalled, and the caller is running before
+        the timer that would record the stall.
         """
         now_s = self._clock.monotonic()
         return 0.0 if now_s - self._due_s > STALL_S else now_s - self._stalled_s

@@ -28,10 +28,9 @@ BURST_MIN_S: Final = 20.0
 BURST_PAUSE_S: Final = 30.0
 OVERDUE_PAUSES: Final = 3
 WORKING_S: Final = 600.0
-"""How long a client counts as working after one of its connections was seen producing or fetching records.
+"""How long a client counts as working after one of its connections has produced or fetched records.
 
-The time is long because a client spreads its metadata lookups over its connections, and the lookups can be five minutes
-apart.
+The time is long because a client's metadata lookups can be five minutes apart, and each may use a different connection.
 """
 PERIOD_S: Final = 900.0
 """The length of one period, in seconds. A refusal is remembered for a number of periods (`kept_periods`). If
@@ -127,11 +126,11 @@ class RefusalTable:
         row.size_bytes = max(row.size_bytes, size_bytes)
 
     def _make_room(self, key: RefusalKey, now_s: float) -> bool:
-        """Makes room for a new row with `key`, by evicting an idle or low-priority (`is_optional`) row if the table is
-        full. Returns whether there is room.
+        """Makes room in the table for a new row with `key`. Returns False if there is none.
 
-        Other rows are not evicted while they are active. A client that cycles through many names would otherwise keep
-        replacing its own rows, and no refusal would ever be seen to recur.
+        If the table is full, a low-priority (`is_optional`) row or an idle row is evicted. Active rows of normal
+        priority are never evicted. Otherwise a client that cycles through many names would keep evicting its own rows,
+        and none would stay long enough to show that a refusal recurs.
         """
         rows = self._rows[key.kind]
         rivals = [each for each in rows if each.principal == key.principal and each.group == key.group]

@@ -15,8 +15,9 @@ FOLLOWED: Final = 64
 """One in this many requests is sampled."""
 _FIRST_WAIT_S: Final = 0.0005
 _GROWTH: Final = 8
-"""Determines how often a response is polled to see whether it has been sent. The wait before the next poll is the
-elapsed time divided by this number. That is at least as precise as the histogram buckets."""
+"""Controls how often the timer checks whether a response has been sent. The next check comes after the elapsed time
+divided by this number: with 8, a response that has waited 80 ms is checked again after 10 ms. That is at least as
+precise as the histogram buckets."""
 
 
 class TimedConnection(Protocol):
@@ -45,10 +46,10 @@ class ResponseSendTimer:
     def __init__(
         self, sender: TimedConnection, stats: RequestStats, loop: AbstractEventLoop, place: int | None = None
     ) -> None:
-        """Starts timing a response. `place` is its sequence number in the connection's response queue.
+        """Starts timing a response. `place` is its sequence number in the connection's queue of responses.
 
-        With None, the response is assumed to come after all responses that are queued now. If none are queued, it has
-        no queue time.
+        If `place` is None, the response is taken to be last in the queue. If the queue is also empty, its queue time is
+        zero.
         """
         self._sender = sender
         self._stats = stats

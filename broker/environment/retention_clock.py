@@ -16,7 +16,8 @@ from broker.environment.steady_clock import SteadyClock
 from protocol.extensions.safeguards import Reason
 
 STEP_MS: Final = 5 * 60_000
-"""The largest change of the wall clock that counts as an ordinary correction rather than a step."""
+"""The largest change of the wall clock that retention accepts at once, as an ordinary correction. A larger change
+counts as a jump."""
 TRUSTED_AFTER_S: Final = 3600.0
 """How long retention ignores a jump forward of the wall clock. The jump must be accepted eventually, because it may be
 real, as when a machine wakes from sleep."""

@@ -47,11 +47,11 @@ class Safeguards:
     def replace(
         self, reason: Reason, details: Mapping[str, str], blockages: Mapping[str, Blockage] | None = None
     ) -> None:
-        """Replaces all active safeguards that have this `reason`. `details` maps the subject of each safeguard, such as
-        a partition, to its description.
+        """Sets the complete list of active safeguards for one `reason`, and ends any others with that reason. `details`
+        maps each affected subject, such as a partition, to a description.
 
-        `blockages` has further data for the subjects whose readers or writers are blocked by lost offsets. Those
-        subjects are listed first.
+        `blockages` has extra data for subjects whose readers or writers are blocked by lost offsets. These subjects are
+        listed first.
         """
         for subject in [each for each in self._active[reason] if each not in details]:
             self.update(reason, subject, None)

@@ -22,8 +22,9 @@ class SteadyClock:
         self._longest_wait_s = longest_wait_s
         self._trusted_s = self._stepped_s = clock.monotonic()
         self._trusted_ms = self._former_ms = self._latest_ms = clock.wall_ms() - int(self._trusted_s * 1000)
-        """Three values of the wall clock's offset from the monotonic clock. `_trusted_ms` is the offset in use,
-        `_former_ms` the one before the last accepted jump, and `_latest_ms` the one at the last reading."""
+        """Three values of the wall clock minus the monotonic clock. `_trusted_ms` is the one that this clock uses.
+        `_former_ms` is the one that it used before it last accepted a jump. `_latest_ms` is the one that was measured
+        most recently."""
         self._is_doubted = False
         self.jumps = 0
         """The number of wall clock steps that this clock has accepted."""
@@ -37,10 +38,11 @@ class SteadyClock:
         return self._latest_ms - self._trusted_ms
 
     def doubt(self) -> None:
-        """Makes this clock accept the next jump of the wall clock after only the shortest wait.
+        """Makes this clock accept the next jump of the wall clock after the shortest wait, instead of the usual longer
+        one.
 
-        Call it when another clock was found to be ahead of this one, because the next jump is then probably a
-        correction.
+        Call it after finding that another clock is ahead of this one. This machine's clock is then probably wrong, and
+        its next jump is probably the correction.
         """
         self._is_doubted = True
 

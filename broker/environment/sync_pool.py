@@ -26,8 +26,10 @@ class SyncPool(Generic[T]):
     """A pool of native threads that sync files. Syncs start in order, and run in parallel up to `threads_max`."""
 
     def __init__(self, threads_max: int, on_synced: Callable[[T, int, float], None]) -> None:
-        """Creates the pool. `on_synced` is called with each sync's owner, its errno or 0, and its duration. Raises
-        OSError if the process has no descriptor or thread left.
+        """Creates the pool. Raises OSError if the process has no descriptor or thread left.
+
+        After each sync, it calls `on_synced(owner, errno, duration)`. `owner` is the object that was passed to `start`,
+        and `errno` is 0 on success.
         """
         self._loop = asyncio.get_running_loop()
         self._pool, self._event = _native.new_sync_pool(threads_max)

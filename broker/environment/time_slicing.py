@@ -55,8 +55,11 @@ _began_s: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, float]] = WeakKeyDi
 
 
 def slice_end_s(clock: Clock) -> float:
-    """Returns the deadline of a slice that begins now. All work in one loop iteration shares one slice as far as
-    possible, so that the iteration stays short."""
+    """Returns the monotonic time at which work that starts now must yield to the event loop.
+
+    All work in one loop iteration shares one time slice, so that the iteration stays short. Work that starts late still
+    gets `SHORTEST_SLICE_S`.
+    """
     loop, now_s = asyncio.get_running_loop(), clock.monotonic()
     began_s = _began_s.get(loop)
     if began_s is None:

@@ -15,8 +15,8 @@ from typing import Final, Protocol, TypeAlias
 CHECK_INTERVAL_S: Final = 1.0
 """The longest time between two checks of a timeout queue.
 
-Clients choose the durations, and each duration has its own queue. The checks drop a queue soon after it becomes empty,
-even if its duration is very long.
+There is one queue for each timeout duration, and clients choose the durations. Regular checks remove empty queues soon.
+Otherwise the queue of a very long timeout would stay in memory for that whole duration.
 """
 RESOLUTION_S: Final = 0.0005
 """How early a timeout may expire, because uvloop rounds timers to milliseconds."""
@@ -72,8 +72,8 @@ class Timeouts:
     def _next_expiry_s(self, queue: Deadlines, timeout_ms: int) -> float:
         """Returns when the queue's timer should fire.
 
-        The first timeout may be delayed a little, so that later ones expire together with it. The result is the latest
-        deadline in the queue that lies within that allowed delay. A timeout with no others close behind is not delayed.
+        That is the first deadline, delayed a little if more timeouts can then expire together. For example, with
+        deadlines at 100, 103 and 120 ms and an allowed delay of 10 ms, the timer fires at 103 ms.
         """
         expiry_s = next(iter(queue.values()))
         latest_s = expiry_s + min(self._delay_max_s, timeout_ms / 1000 * DELAY_SHARE_MAX)

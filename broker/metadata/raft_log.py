@@ -437,7 +437,9 @@ def _complete_old_indexes(log: Log) -> None:
 def recovery_point(files: ReadableFiles, directory: str, snapshots: Sequence[OffsetAndEpoch]) -> int:
     """Returns an offset below which the metadata log is known to be synced to disk.
 
-    This is the end offset of the newest snapshot, if a segment after that snapshot has records. Otherwise it is 0.
+    Records are synced before a snapshot of them is written, so this is usually the end offset of the newest snapshot.
+    But a snapshot that was fetched from the leader says nothing about this log. So the result is 0 unless the log has a
+    segment with records after the snapshot.
     """
     newest = max((snapshot.offset for snapshot in snapshots), default=0)
     if newest == 0:
@@ -448,10 +450,10 @@ def recovery_point(files: ReadableFiles, directory: str, snapshots: Sequence[Off
 
 
 class MetadataRange:
-    """A range of the metadata log to read.
+    """A range of the metadata log, which is read later by calling `read`.
 
-    Its position in the segment file is looked up at once if the index is in memory. Otherwise `read` looks it up, which
-    may block on the disk.
+    If the segment's index is in memory, the constructor already finds the range's position in the file. Otherwise
+    `read` finds it, and may block on the disk for that.
     """
 
     def __init__(self, log: Log, start_offset: int, max_bytes: int, end_offset: int) -> None:

@@ -58,7 +58,7 @@ class BrokerRegistration(msgspec.Struct, frozen=True, kw_only=True):
     directories: tuple[Uuid, ...]
     cordoned_directories: tuple[Uuid, ...] | None
     replaced_directories: tuple[Uuid, ...] = ()
-    """The ids of the log directories of former machines or disks that had this broker id
+    """The ids of the log directories that this broker id had before its machine or disk was replaced
     (broker/controller/replaced_brokers.py)."""
 
     @classmethod

@@ -36,8 +36,10 @@ class SnapshotFile(Protocol):
 
 class SnapshotStore(Protocol):
     def create_snapshot(self, snapshot_id: OffsetAndEpoch, timestamp: int) -> SnapshotFile | None:
-        """Starts a new snapshot file. Returns None if that snapshot already exists, or if the log starts after its
-        offset or is damaged there.
+        """Starts a new snapshot file, and returns it.
+
+        Returns None in three cases: the snapshot already exists, its offset is below the log start offset, or the log
+        is damaged at its offset.
         """
         ...
 

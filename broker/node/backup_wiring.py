@@ -49,8 +49,9 @@ def new_backup_service(
 ) -> BackupService:
     """Creates the broker's backup service, or raises StartupError if the backup URL is invalid.
 
-    `freshness` must not be shared with other components. The backup needs metadata that is newer than the log offsets
-    it has collected, and a check that another component had already started could be older.
+    `freshness` checks that this node's metadata is up to date, and must be the backup's own instance. The backup first
+    collects log offsets, and then needs metadata that is newer than those. With a shared instance, it could get the
+    result of a check that another component had started earlier.
     """
     try:
         location = parse_url(config.barnabas_backup_url or "")

@@ -23,8 +23,9 @@ logger = logging.getLogger(__name__)
 METADATA_DELAY_S: Final = 1.0
 FIRST_INTERVAL_S: Final = 3.0
 FIRST_PHASE_S: Final = 20.0
-"""How long after the broker is cut off it closes client connections at the shorter interval, `FIRST_INTERVAL_S`. If
-other brokers can take over at all, they have done so by then."""
+"""The length of the first phase after the broker is cut off from the cluster. In this phase, it closes client
+connections more often (every `FIRST_INTERVAL_S`). If other brokers can take over its partitions at all, they have done
+so by the end of the phase."""
 INTERVAL_S: Final = 10.0
 
 
@@ -71,8 +72,8 @@ class ClientRedirect:
     def _is_internal(self, connection: Connection) -> bool:
         """Whether the connection is from another node or from a command such as `doctor`.
 
-        Such callers chose this broker on purpose, so their connections are closed only while one of their requests is
-        waiting.
+        These callers want this particular broker, so sending them elsewhere makes no sense. Their connections are
+        closed only while one of their requests is waiting.
         """
         is_inter_broker = connection.listener_name in ("", self._services.config.inter_broker_listener_name)
         return is_inter_broker and connection.client_software_name == SOFTWARE_NAME

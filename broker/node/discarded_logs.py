@@ -80,8 +80,9 @@ def select_discarded(
 ) -> list[LogFolder]:
     """Returns the logs that must be set aside and copied again after `barnabas keep-history`.
 
-    Raises StartupError if the metadata is not the version that the operator kept. It also raises if a log's leader
-    epoch has reached its partition's epoch in that metadata.
+    Raises StartupError if `image` is not the metadata that the operator kept. It also raises if a log has a leader
+    epoch at least as high as its partition's epoch in `image`: the command must raise each partition's epoch above
+    those in the logs.
 
     Logs that the metadata does not assign to this broker are left out, because every start marks those as stray anyway.
     """

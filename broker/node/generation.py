@@ -1,4 +1,4 @@
-"""Finds out which backup restore a node's data comes from.
+"""Finds a node's *generation*: the id of the restore from backup that produced its data.
 
 The node must know this before it talks to other nodes (`network/generations.py`).
 """
@@ -20,8 +20,7 @@ from storage.files import Files
 
 class NodeGeneration:
     def __init__(self, log: KafkaMetadataLog, stored: str, image: Callable[[], MetadataImage]) -> None:
-        """Starts with `stored`, the id of the restore that the node's data comes from, as returned by
-        `read_generation`."""
+        """`stored` is the generation that `read_generation` found on the disk. It may be UNKNOWN."""
         self._log = log
         self._known = stored
         self._image = image

@@ -70,11 +70,11 @@ class HealthMonitor:
         return impairment is not None and impairment.node == self._services.config.node_id
 
     def should_ask_elsewhere(self, connection: Connection) -> bool:
-        """Whether the client should be made to ask another broker for its coordinator, because this broker is cut off
-        from the cluster and impaired.
+        """Whether the client should be sent to another broker to look up its coordinator. That is the case if this
+        broker is cut off from the cluster, and was also declared impaired.
 
-        Another broker is sure to know better. Only a working controller can have declared this broker impaired, so the
-        rest of the cluster is running, with newer metadata.
+        Only a working controller can declare a broker impaired. So the rest of the cluster is running, and has newer
+        metadata than this broker.
         """
         return self.redirect.applies_to(connection) and self.is_impaired
 
@@ -88,7 +88,8 @@ class HealthMonitor:
         """Returns this broker's health report for the controller, or None if failover from impaired brokers is
         disabled.
 
-        The controller needs a report from every broker, so None also keeps it from declaring any other broker impaired.
+        The controller declares a broker impaired only if it has reports from all brokers. So disabling the feature on
+        this broker disables it for the whole cluster.
         """
         return self._build_report() if self._is_enabled else None
 
@@ -120,12 +121,14 @@ class HealthMonitor:
         self.redirect.update(is_cut_off=self._is_enabled and self._is_cut_off())
 
     def _find_impaired_brokers(self) -> set[int]:
-        """Returns the brokers that consumers should not be sent to as read replicas.
+        """Returns the ids of the brokers that must not be offered to consumers as read replicas.
 
-        These are the broker that the controller has declared impaired, the brokers that fail this broker's own probes,
-        and all brokers on the same machines. The probes count because the controller's decision arrives only after it
-        has moved the leaderships, and a consumer keeps its read replica for minutes. A wrong probe does little harm:
-        the consumer just reads from the leader.
+        A broker is included if the controller has declared it impaired, or if it fails this broker's own probes. So are
+        all other brokers on the same machine.
+
+        The probes are used because the controller's decision comes late, only after it has moved the leaderships, and a
+        consumer keeps its read replica for minutes. A wrong probe does little harm: the consumer just reads from the
+        leader.
         """
         impairment = self._broker.lifecycle.impairment
         found = self._probes.find_closed_peers() | (set() if impairment is None else {impairment.node})
@@ -171,10 +174,11 @@ class HealthMonitor:
         self._failing_disks = {path: slow_s for path, slow_s in self._failing_disks.items() if slow_s > since_s}
 
     def _may_have_missed_metadata(self) -> bool:
-        """Whether this broker has recently heard from neither the quorum leader nor its followers.
+        """Whether this broker's metadata may be outdated, because it has recently heard from neither the quorum leader
+        nor its own followers.
 
-        This is an earlier warning than `_is_cut_off`. It becomes true before, or shortly after, another broker could
-        have taken over this broker's partitions.
+        This becomes true sooner than `_is_cut_off`: at about the earliest time at which another broker could take over
+        this broker's partitions.
         """
         is_silent = self._raft.leader_silence_s >= self._services.config.broker_session_timeout_ms / 1000 / 2
         return is_silent and self._has_lost_followers()

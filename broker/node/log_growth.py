@@ -51,7 +51,8 @@ class LogHistory:
     def estimate_headroom(self) -> float | None:
         """Returns the number of bytes by which the log will still grow before retention stops its growth.
 
-        Returns None if the log has no retention limit, or if retention is evidently not keeping it within the limit.
+        Returns None if no end of the growth is in sight: the log has no retention limit, or it has already outgrown
+        that limit.
         """
         config = self.config
         daily = sum(self._appended) * STEPS_PER_DAY / max(1, len(self._appended))

@@ -37,12 +37,12 @@ _NAMED_MAX = 3
 def problem_with_lost_metadata(
     config: NodeConfig, directories: Iterable[str], files: Files, *, begins_quorum: bool = False
 ) -> str | None:
-    """Returns an error message if a controller must not start because these directories have topics but no metadata
-    log. Otherwise returns None.
+    """Returns an error message if a controller must not start because its directories have topics but no metadata log.
+    Otherwise returns None.
 
-    `begins_quorum` means that the operator has declared this controller an initial voter of a new quorum. Without that
-    flag, the start is refused only for a single-node cluster or for a directory from a ZooKeeper-mode broker. In all
-    other cases, the other controllers may still have the metadata.
+    Normally such a controller may start, because the other controllers may still have the metadata. It is refused in
+    three cases: it is a single-node cluster, a directory comes from a ZooKeeper-mode broker, or `begins_quorum` is set.
+    That flag means that the operator has made it an initial voter of a new quorum.
     """
     if not config.is_controller:
         return None

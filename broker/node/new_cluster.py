@@ -1,12 +1,12 @@
-"""Prevents controllers that have all lost their disks from creating an empty cluster while a backup of the old one
+"""Prevents controllers that have all lost their disks from creating an empty cluster while a backup of the old cluster
 exists.
 
-A controller without metadata still votes and follows a leader. So a running cluster that loses one disk needs no
-restore. It starts an election only once it has seen that there is no backup.
+A controller without metadata starts an election only after it has seen that there is no backup. It still votes and
+follows a leader, so a running cluster that loses one disk needs no restore.
 
-A single-node cluster that was formatted on purpose may start empty. It is then fenced from the existing backup, and
-cannot overwrite it. But if that backup lists several brokers, the node waits, because its empty metadata would stop any
-of those brokers that are still running.
+A single node that the operator has formatted explicitly may start empty despite a backup. It is then fenced from that
+backup, and cannot overwrite it. But if the backup lists several brokers, the node waits: some of them may still be
+running, and its empty metadata would stop them.
 """
 
 from __future__ import annotations
@@ -41,11 +41,11 @@ _REMEDY: Final = (
 async def allow_new_cluster_without_backup(
     url: str, config: NodeConfig, quorum: QuorumMember, environment: Environment
 ) -> None:
-    """Checks whether a backup exists that should be restored. If there is none, allows this controller, which has no
-    metadata, to create a new cluster.
+    """Allows a controller without metadata to create a new cluster, once it is clear that there is no backup to
+    restore.
 
-    While there is a backup, or the store cannot be read, it keeps checking until the node receives metadata from other
-    controllers. Raises StartupError for an invalid URL.
+    If there is a backup, or its store cannot be read, the check is repeated. The repetition also ends when the node
+    receives metadata from other controllers. Raises StartupError for an invalid URL.
     """
     try:
         location = parse_url(url)

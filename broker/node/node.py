@@ -279,9 +279,8 @@ class Node:
         await environment.executor.run(set_logs_aside, choice, image, self._config, self.directories, environment)
 
     def _refuse_lost_quorum(self) -> None:
-        """Raises StartupError if this node is the quorum's only member, but the metadata does not list it as the voter.
-
-        The node would then wait for itself forever.
+        """Raises StartupError if this node is the quorum's only member, but its metadata does not list it as the voter.
+        Such a node would wait forever for a leader.
         """
         voters = self.quorum.raft.voters
         if not voters.ids and self.quorum.metadata_log.end_offset and is_single_node(self._config):
@@ -407,11 +406,11 @@ class Node:
             await executor.run(accept_lost_ends, self.directories, lost_ends, self._environment.clock.wall_ms())
 
     async def _until_registered(self, incarnation: Uuid) -> None:
-        """Waits until the metadata contains the broker registration of this process (`incarnation`).
+        """Waits until the metadata shows that this process has registered. `incarnation` is the id of this process.
 
-        Earlier metadata was meant for the broker's previous process, whose unsynced records may be lost. If the broker
-        resumed leading in those old leader epochs, it could write new records at offsets where its followers already
-        have other records with the same epoch.
+        Older metadata describes the broker's previous process, whose unsynced records may have been lost. The broker
+        must not resume leading in the leader epochs of that process. It would write new records at offsets where its
+        followers already have different records with the same epoch.
 
         Raises RegistrationError or UnsupportedMetadataError.
         """

@@ -233,10 +233,10 @@ def _listener_limits(config: NodeConfig, room: int) -> Iterator[tuple[str, Liste
 
 
 def _serves_localhost(endpoint: Endpoint, config: NodeConfig) -> bool:
-    """Whether a single node's listener on 127.0.0.1 should also listen on ::1.
+    """Whether a listener on 127.0.0.1 should also listen on ::1.
 
-    It should not if the node has an authorizer, because ACLs for the host 127.0.0.1 would not match clients that
-    connect over ::1.
+    That is done for the client listeners of a single-node cluster without an authorizer. With an authorizer, ACLs for
+    the host 127.0.0.1 would not match clients that connect over ::1.
     """
     is_for_clients = endpoint.host == "127.0.0.1" and endpoint not in config.controller_listeners
     return is_for_clients and is_single_node(config) and not config.authorizer_class_name

@@ -64,11 +64,9 @@ class _SecuredListener:
         self.outgoing: Outgoing | None = None
         self.is_between_brokers = False
         self.load_controller_state: Callable[[dict[str, str]], TlsState | None] | None = None
-        """A function that loads the TLS keys and certificates with which this node connects to controllers.
-
-        It is set only for the controller listener, and is needed if this node does not accept connections on that
-        listener itself.
-        """
+        """A function that loads the TLS keys and certificates for this node's connections to controllers. It is None
+        except on the controller listener. It is used if this node only connects to that listener, and does not listen
+        on it."""
         self.controller_state: TlsState | None = None
         """The TLS keys and certificates with which the node connects to controllers."""
         self.expires_ms = math.inf

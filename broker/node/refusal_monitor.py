@@ -91,9 +91,10 @@ class RefusalMonitor:
         return [each for each in rows if not self._is_solved(each, session_ages_s)]
 
     def report(self) -> list[Refusal]:
-        """Returns the refusals whose cause still exists, with the ACLs and SCRAM details that explain them.
+        """Returns the refused requests whose cause has not been fixed. Each comes with the ACLs and SCRAM details that
+        explain it.
 
-        Refusals that count as problems come first, because the last rows are dropped if the response is too long.
+        Rows that count as problems come first, because a response that is too long is cut at the end.
         """
         rows = sorted(self.find_unsolved(), key=lambda each: not each.is_problem)
         return [

@@ -58,7 +58,10 @@ CRASHES_MAX: Final = 100
 
 
 class SyncedTopics(msgspec.Struct, frozen=True):
-    """The set of topics that are synced before each acknowledgement, as a default and its exceptions."""
+    """The set of topics that are synced to disk before each acknowledgement.
+
+    If `by_default` is true, these are all topics except `exceptions`. Otherwise they are only the `exceptions`.
+    """
 
     by_default: bool = False
     exceptions: frozenset[str] = frozenset()
@@ -81,8 +84,8 @@ class RunState(msgspec.Struct, frozen=True, omit_defaults=True):
     page_cache_id: str | None
     synced: SyncedTopics
     damaged: tuple[TopicPartition, ...] = ()
-    """The logs in which an earlier start found that records were lost. They are listed here because that start has
-    since repaired the logs, so the loss may no longer be visible in them."""
+    """The logs that an earlier start found to have lost records. That start has repaired the logs, which can erase the
+    signs of the loss, so it is remembered here."""
     pending: PendingRegistration | None = None
     crashes_ms: tuple[int, ...] = ()
     """The times of the starts after a crash, since the last clean shutdown. They are not used to decide which logs are
@@ -93,10 +96,10 @@ _NO_PROOF: Final = RunState(-1, None, SyncedTopics())
 
 
 def _resolve_registration(state: RunState, registration: BrokerRegistration | None) -> RunState:
-    """Returns the run state with the broker epoch from `registration`, if the previous process was killed after it had
-    registered but before it could store that epoch.
+    """Fills in the broker epoch that the previous process had no time to store.
 
-    Otherwise returns `state` unchanged.
+    A process can be killed after it has registered, but before it has written its new epoch to the run state file. If
+    `registration` is from such a process, the result has the epoch of `registration`. Otherwise the result is `state`.
     """
     if state.pending is None or registration is None or state.pending.incarnation != registration.incarnation_id:
         return state
@@ -214,10 +217,10 @@ class RunStateFile:
         return IntactLogs(states[0].broker_epoch, {key: frozenset(each) for key, each in intact.items()})
 
     def _pass_on(self, states: dict[LogDirectory, RunState], damaged: set[TopicPartition]) -> None:
-        """Writes the previous run's state files again, with the `damaged` logs marked as having lost records.
+        """Rewrites the run state files of the previous run, adding the logs that have lost records (`damaged`).
 
-        The files keep the previous run's page cache ids. With the current ids, the next start could not tell that there
-        has been a reboot since that run.
+        The files keep the previous run's page cache ids. If they got the current ids, the next start would not notice a
+        reboot between the previous run and this one.
         """
 
         def after_recovery(directory: LogDirectory) -> RunState:

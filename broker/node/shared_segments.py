@@ -1,9 +1,11 @@
-"""Remembers that a broker's cluster shares its remote segments with another cluster.
+"""Remembers that this cluster shares its remote segments with another cluster.
 
-When another cluster has taken over this cluster's backup, both read the same remote segments, so this cluster must not
-delete any. If the backup URL is then changed or removed, the takeover is no longer visible, but the segments are still
-shared. So each broker keeps a file with the old URL. The file is removed when this cluster owns that backup again, or
-by the operator once the other cluster is gone.
+If another cluster takes over this cluster's backup, both clusters read the same remote segments. This cluster must then
+not delete any. It learns of the takeover from the backup, so it would forget it if the backup URL were changed or
+removed. Each broker therefore keeps a marker file with the old URL.
+
+The file is removed automatically when this cluster owns that backup again. Otherwise the operator removes it once the
+other cluster is gone.
 """
 
 from __future__ import annotations

@@ -108,8 +108,10 @@ def _lost_disk_advice(config: NodeConfig) -> str:
 
 
 def _directory_id(files: Files, config: NodeConfig, cluster_id: str, directory: str) -> Uuid | None:
-    """Returns the id that the directory has, or that the migrated metadata has assigned to it. Returns None for a new
-    directory, which needs a fresh id so that the controller expects no replicas in it.
+    """Returns the directory id of a migrated directory: the one stored in it, or else the one that the migrated
+    metadata expects.
+
+    Returns None for a new directory. It must get a fresh id, so that the controller expects no replicas in it.
     """
     beside = f"{directory}/{MIGRATED_META_PROPERTIES}"
     if files.exists(beside):
@@ -140,8 +142,9 @@ def _refuse_older(files: Files, directory: str, snapshot_id: OffsetAndEpoch) -> 
 
 
 def _refuse_another(files: Files, directory: str, snapshot_id: OffsetAndEpoch) -> None:
-    """Raises StartupError if the node has already started from another snapshot of the same cluster. Metadata committed
-    since then would be lost."""
+    """Raises StartupError if `snapshot_id` is not the migration snapshot from which this node first started, but
+    another one of the same cluster. Starting from it would lose the metadata that was committed since.
+    """
     name = _done_with(files, directory) or ""
     done = parse_file_name(name)
     if done is not None and done.snapshot_id.epoch == snapshot_id.epoch:

@@ -83,8 +83,8 @@ class ClusterFile:
         self._modified: dict[str, int | None] = {self._file: None}
         """The modification times of the file and its schemas at the last attempt."""
         self._compared: object = None
-        """The metadata that a cluster file can declare, such as topics and ACLs, as it was when the file was last
-        applied or compared with the cluster. A change to it can trigger another comparison."""
+        """The cluster's topics, ACLs and other metadata that a cluster file can declare, as of the last time that the
+        file was applied or compared. If the current metadata differs from this, another comparison may be due."""
         self._is_new = self._is_enabled and not _has_records(config, environment)
         """Whether the cluster is new and still waits for the cluster file to be applied.
 
@@ -163,9 +163,9 @@ class ClusterFile:
     async def _until_outdated(self, report: ApplyReport) -> None:
         """Waits until the cluster file must be compared with the cluster again.
 
-        An edit of the file always ends the wait. If the file is not fully applied, so does a metadata change, or the
-        timeout `RETRY_MAX_S`. The timeout is needed to notice schema changes, because this broker may have no replica
-        of the schema registry's topic.
+        An edit of the file always ends the wait. If the file is not fully applied, the wait also ends when the metadata
+        changes, or after `RETRY_MAX_S`. That timeout catches schema changes, which this broker cannot see unless it has
+        a replica of the schema registry's topic.
         """
         clock = self._environment.clock
         differs, expiry_s = _state_of(report) is not ApplyState.APPLIED, clock.monotonic() + RETRY_MAX_S

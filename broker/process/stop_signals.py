@@ -57,7 +57,9 @@ def has_parent() -> bool:
 
 
 def stop_with_parent(loop: asyncio.AbstractEventLoop, parent: int) -> None:
-    """Sends this process SIGTERM when its parent exits. On Linux the kernel does so instead (`processes.py`)."""
+    """Arranges for this process to get SIGTERM when its parent exits. It is for systems other than Linux, where
+    `processes.py` cannot ask the kernel to do that.
+    """
     if os.getppid() != parent:
         os.kill(os.getpid(), signal.SIGTERM)
     else:

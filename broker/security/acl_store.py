@@ -39,15 +39,16 @@ V = TypeVar("V")
 
 
 ACLS_A_NAME: Final = 30
-"""The number of ACLs that can be scanned in the time of one lookup by resource name. It decides which of the two
-methods is faster.
-"""
+"""How many ACLs can be scanned in the time that it takes to look up one resource name. The store uses this ratio to
+choose between scanning a principal's ACLs and looking up each name in a request."""
 
 
 class Patterns:
-    """A set of literal names and prefixes, for authorizing many names at under a microsecond each.
+    """A set of literal resource names and prefixes, which tests a name in under a microsecond. It is used to authorize
+    many names at once.
 
-    The results equal those of `AclStore.verdict`, but do not name the deciding ACL."""
+    The decisions are the same as those of `AclStore.verdict`, but do not say which ACL decided.
+    """
 
     __slots__ = ("_names", "_prefixes", "matches_all")
 
@@ -112,7 +113,7 @@ class _ResourceAcls:
         return copied
 
     def count_length(self, name: str, change: int) -> None:
-        """Counts an added or removed prefix."""
+        """Updates `lengths` for the prefix `name`. `change` is 1 if the prefix was added, and -1 if it was removed."""
         self.lengths[len(name)] += change
         if not self.lengths[len(name)]:
             del self.lengths[len(name)]
