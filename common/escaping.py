@@ -28,9 +28,9 @@ def escape_surrogates(text: str) -> str:
 
 
 def find_escaped(text: str, originals: Iterable[str]) -> str:
-    """Finds the original of a text that `escape_surrogates` has escaped.
+    """Reverses `escape_surrogates`, by looking for the item of `originals` whose escaped form is `text`.
 
-    Returns the item of `originals` whose escaped form is `text`, or `text` itself if there is none.
+    Returns that item, or `text` itself if there is none.
     """
     return next((each for each in originals if escape_surrogates(each) == text), text)
 

@@ -15,10 +15,11 @@ Machine: TypeAlias = str | int
 
 
 def find_machines(hosts: Mapping[int, str | None]) -> dict[int, Machine]:
-    """Returns the machine of each node, given its host on the inter-broker listener (None if unknown).
+    """Returns the machine of each node, by node id.
 
-    If all nodes have the same host, as in a test or behind one proxy, the host says nothing about machines. Each node
-    then counts as its own machine.
+    `hosts` has the host name of each node's inter-broker listener, or None if it is unknown. Nodes with the same host
+    name share a machine. But if all nodes have the same host name, as in a test or behind one proxy, each node counts
+    as its own machine.
     """
     names = {node: host.lower().removesuffix(".") for node, host in hosts.items() if host}
     are_all_equal = len(set(names.values())) < 2

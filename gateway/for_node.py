@@ -193,9 +193,10 @@ def wait_for_end(
     clock: Callable[[], float] = time.monotonic,
     key_stores: Sequence[RenewalMonitor] = (),
 ) -> None:
-    """Returns when the node is gone, a key store is renewed, or no service has been needed for `quiet_s`.
+    """Blocks until the gateway process should exit.
 
-    A process that was started only for a health check ends as soon as that check has succeeded.
+    It should exit if the node is gone, a key store is renewed, or all services have been idle for `quiet_s`. If the
+    process has served nothing but a health check, it should exit as soon as that check succeeds.
     """
     needed_s, request_count = clock(), 0
     while clock() - needed_s < quiet_s:

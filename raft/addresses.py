@@ -29,7 +29,8 @@ class AddressBook:
     def resolve(self, node: Node) -> Node:
         """Returns `node` with the address to try next.
 
-        That is its extra address from this address book, unless there is none or the last request to it failed.
+        The result has the node's address from this address book. But `node` is returned unchanged if the book has no
+        address for it, or if the last request to the book's address failed.
         """
         address = self._addresses.get(node.id)
         return node if address is None or node.id in self._failed else Node(node.id, *address)

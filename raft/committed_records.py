@@ -77,10 +77,10 @@ def format_command(config: QuorumConfig, kept_id: int | None) -> str:
 
 
 def check_added_voters(config: QuorumConfig, membership: Membership, election: ElectionState | None) -> None:
-    """Raises QuorumInvariantError if controller.quorum.voters has gained too many voters since the last run.
+    """Raises QuorumInvariantError if the voters added to controller.quorum.voters since the last run form a majority.
 
-    If the added voters are a majority, they could elect a leader that lacks the existing metadata. Call this only for a
-    member that has metadata.
+    For example, going from one voter to three is rejected. The two new voters could elect a leader that lacks the
+    existing metadata. Call this only for a node that has metadata.
     """
     if membership.kraft_version == 0:
         former = [] if election is None else list(election.voter_ids)

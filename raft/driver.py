@@ -104,10 +104,10 @@ COMMITTED_SYNC_PAUSE_S = 0.5
 NO_SPACE_RETRY_S = 0.5
 SENT_OFFSETS_KEPT = 32
 QUEUED_EFFECTS_MAX = 1000
-"""How many effects may be queued before a non-leader member pauses: it then rejects requests and stops its timers.
+"""The number of queued effects at which a node pauses, unless it is the leader.
 
-Effects pile up while the disk hangs or is full, which may last for days. To the other members, the paused member looks
-like a frozen process.
+Effects pile up while the disk hangs or is full, which may last for days. A paused node rejects requests and stops its
+timers, so the other nodes see it as a frozen process.
 """
 
 
@@ -332,8 +332,8 @@ class RaftDriver:
     def responsive_leader_id(self) -> int | None:
         """The leader's id, or None if there is no leader or it has been silent for longer than the fetch timeout.
 
-        In contrast, `leader_and_epoch` may name a dead leader, because a voter that cannot win an election goes back to
-        following its last known leader.
+        Unlike this property, `leader_and_epoch` may name a dead leader. That happens when this voter fails to win an
+        election, and goes back to following its last known leader.
         """
         leader_id = self.leader_and_epoch.leader_id
         is_silent = self.leader_silence_s * 1000 > self.config.fetch_timeout_ms

@@ -128,8 +128,8 @@ class BatchAppended(msgspec.Struct, frozen=True):
 class LogSynced(msgspec.Struct, frozen=True):
     """Event: a sync has finished, so everything below `end_offset` is durable.
 
-    `truncations` is how often the log had been truncated when the sync began. The state machine compares it with the
-    current count, to detect a truncation during the sync.
+    `truncations` is the number of times that the log had been truncated when the sync began. If the current number is
+    higher, the log was truncated during the sync, and `end_offset` is out of date.
     """
 
     end_offset: int

@@ -168,10 +168,10 @@ class Leader:
         return [self.observers[key] for key in sorted(self.observers, key=lambda key: (key.id, key.wire_directory_id))]
 
     def duplicate_directories(self, key: ReplicaKey) -> tuple[Uuid | None, Uuid | None] | None:
-        """Records a fetching replica's directory id, and detects two processes that share one node id.
+        """Records the directory id of a fetch, to detect two processes that share one node id.
 
-        If the node's fetches alternate between two directory ids, it returns both ids. Otherwise it returns None. A
-        node with a new disk is not reported, because its directory id changes only once.
+        Two such processes take turns, so their node id fetches with the directory ids A, B, A. The result is then (A,
+        B), and otherwise None. A node that has got a new disk fetches with A, B, B, and is not reported.
         """
         latest, before = self._directories.get(key.id, (None, None))
         if key.directory_id == latest or len(self._directories) > TRACKED_DIRECTORIES_MAX:

@@ -214,7 +214,8 @@ class ListenerContext:
         """Gives the listener the latest snapshot, if the listener cannot continue from the log.
 
         That is the case if the listener is new, or if its next offset has been deleted from the log. If there is no
-        snapshot, the listener starts at offset 0. Returns False if nothing had to be done.
+        snapshot, the listener starts at offset 0 instead. Returns False if the listener could already continue from the
+        log.
         """
         if self.next_offset >= max(0, self._source.log_start_offset):
             return False

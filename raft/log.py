@@ -311,10 +311,10 @@ class ReplicatedLog(Protocol):
         ...
 
     def take_committed_sync(self) -> Callable[[], None] | None:
-        """Returns a function that syncs the stored committed offset, and may run in any thread.
+        """Returns a function that syncs the file with the committed offset, or None if no sync is needed.
 
-        Returns None if no sync is needed. A sync is needed only if the offset has advanced past a record that changes
-        metadata.
+        A sync is needed only if the offset has advanced past a record that changes metadata. The function may run in
+        any thread.
         """
         ...
 

@@ -298,9 +298,9 @@ def on_high_watermark(quorum: Quorum, leader: Leader) -> None:
 
 
 def expire_pending(quorum: Quorum, leader: Leader) -> float:
-    """Fails the requests to add or remove a voter that have timed out. Returns when to check again.
+    """Fails any pending AddRaftVoter or RemoveRaftVoter request that has timed out. Returns when to check again.
 
-    The change may still take effect, because its record may be committed later.
+    The voter may still be added or removed after the timeout, because the change's record may be committed later.
     """
     now_ms = quorum.now.ms
     if leader.pending_add is not None and now_ms >= leader.pending_add.expires_at_ms:
@@ -422,7 +422,10 @@ def maybe_join(quorum: Quorum, follower: Follower) -> float | None:
 
 
 def _find_replacement(quorum: Quorum) -> VoterNode | None:
-    """Returns the voter that took over this node's id after this node was removed from the voter set, or None."""
+    """Returns the voter that has replaced this node, or None.
+
+    A replacement has this node's id, and was added after this node was removed from the voter set.
+    """
     voters = quorum.membership.voters
     return voters.get(quorum.config.node_id) if quorum.config.replica_key in voters.removed else None
 

@@ -65,9 +65,10 @@ def check_committed_voters(quorum: Quorum, request: Message) -> None:
 
 
 def has_grown(own: ReplicaKey, voters: VoterSet, since_offset: int, theirs: CommittedVoters) -> bool:
-    """Whether a peer's committed voter set, `theirs`, shows that the quorum has grown.
+    """Whether a peer's committed voter set, `theirs`, shows that this sole voter's log is outdated.
 
-    `own` is this node, which has been the only voter in its log since `since_offset`.
+    According to the local log, this node (`own`) has been the only voter since `since_offset`. That is outdated if
+    `theirs` applies at a later offset, and has this node together with other voters.
     """
     if any(key in voters.removed for key in theirs.keys):
         return False  # Voters that were declared lost may have continued by themselves.

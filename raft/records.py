@@ -70,8 +70,8 @@ class ControlRecord(msgspec.Struct, frozen=True):
 def leader_change_records(leader: Leader, membership: Membership) -> list[ControlRecord]:
     """Returns the control records with which a new leader begins its epoch.
 
-    Under kraft.version 1, they include the voter set if it is not in the log yet, or if the leader's own entry is out
-    of date.
+    The first is always LeaderChange. Under kraft.version 1, the version and the voter set follow in two cases: if the
+    voter set is not in the log yet, or if the leader's own entry in it is out of date.
     """
     records = [
         ControlRecord(

@@ -382,7 +382,9 @@ def _append(quorum: Quorum, partition: FetchResponse.PartitionData, *, is_fresh:
     """Appends the fetched batches that continue the log.
 
     Returns False if the response had records but no valid batch. The caller then backs off, because the next response
-    is likely to be the same. `is_fresh` means that the records were written since the previous response.
+    is likely to be the same.
+
+    `is_fresh` means that the leader has only just written the records, so their timestamps can reveal clock skew.
     """
     outline = quorum.outline
     batches = valid_prefix(partition.records, outline.end_offset, quorum.epoch, outline.last_epoch)

@@ -43,7 +43,11 @@ class LogSyncer:
         `on_synced` is called after each sync, and returns the offset below which the log is durable.
         """
         self.truncations = 0
-        """How often the log has been truncated. A sync that began before a truncation does not cover later appends."""
+        """The number of times that the log has been truncated.
+
+        It shows whether a truncation happened during a sync. Records that were appended after that truncation are not
+        synced, even if their offsets are below the sync's end offset.
+        """
         self.awaited_offset = 0
         """The end offset of the last batch that a request waits for."""
         self._log = replicated_log

@@ -291,7 +291,7 @@ class Membership:
         return self._voters.at_or_before(offset)
 
     def was_voter_since(self, committed_offset: int, key: ReplicaKey) -> bool:
-        """Whether `key` is in the last committed voter set or in any later one.
+        """Whether `key` is in the last committed voter set, or in any uncommitted one after it.
 
         Records below `committed_offset` count as committed.
         """

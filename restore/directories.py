@@ -57,9 +57,15 @@ class Progress(msgspec.Struct, frozen=True):
     If the same node is restored into several sets of directories, the id tells them apart.
     """
     layout: str
-    """A digest of the planned position of every downloaded byte, which depends on the node's settings."""
+    """A digest of the download's layout, which says where in the files each byte goes.
+
+    The layout depends on the node's settings. An interrupted download can be continued only with the same layout.
+    """
     reads_done: int = 0
-    """The number of download requests, counted from the first, whose data has been written and synced."""
+    """How many of the planned read requests are complete, with their data written and synced.
+
+    A resumed download skips that many requests.
+    """
     log_sizes: list[int] | None = None
     """The size of each log, once the download is complete. A later attempt must not accept a log that has shrunk."""
     losses: tuple[Loss, ...] = ()

@@ -140,8 +140,8 @@ def lowered_share_states(
 def _committed(batches: Iterable[RecordBatch], types: frozenset[int]) -> Iterator[tuple[bytes, Record]]:
     """Yields the committed records of the given key types, with their keys, in the order in which they take effect.
 
-    As in a coordinator, a transactional record is dropped if a non-transactional record with the same key was written
-    before the transaction committed.
+    A transactional record takes effect at its commit marker. If a non-transactional record with the same key arrives
+    before that marker, the transactional record is dropped, as a coordinator would do.
     """
     pending: dict[int, dict[bytes, Record]] = {}
     for batch in batches:

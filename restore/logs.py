@@ -179,8 +179,10 @@ def _reset_sequences(log: Log) -> None:
 
 
 def _closing_records(log: Log, plan: RestorePlan, stale_ends: Mapping[TopicIdPartition, int]) -> list[_ClosingRecord]:
-    """Returns the records to append to a restored internal topic, so that clients which outlived the cluster cannot
-    continue with stale state.
+    """Returns the records that the restore appends to the log of an internal topic.
+
+    They delete the transactional ids, empty the groups, and reserve schema ids. This keeps clients that are still
+    running from continuing with their state from the original cluster.
     """
     topic = log.topic_partition.topic
     if topic == TRANSACTION_STATE_TOPIC:

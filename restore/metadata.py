@@ -158,8 +158,8 @@ def place_replicas(
 ) -> tuple[int, ...]:
     """Returns the replicas of a partition in the restored cluster.
 
-    With as many brokers as before, each old broker is replaced by one new broker, which preserves the spread over
-    racks. Otherwise partitions are assigned round robin, and `turn` is this partition's position in that sequence.
+    If the number of brokers is unchanged, each old broker maps to one new broker, which preserves the spread over
+    racks. Otherwise the partitions are assigned round robin. `turn` numbers the partitions for that: 0, 1, 2 and so on.
     """
     if len(old_brokers) == len(brokers) and set(replicas) <= set(old_brokers):
         gone = [each for each in old_brokers if each not in brokers]

@@ -166,7 +166,11 @@ class Planner:
         return None
 
     def _plan_to_continue(self, interrupted: RestorePlan | None) -> RestorePlan | None:
-        """Returns the plan of an interrupted restore, or of one that other nodes have begun, if it fits the options."""
+        """Returns an existing plan that this restore should continue, or None if it needs a new plan.
+
+        The plan may come from an interrupted attempt, or from the restore of other nodes. It must fit this command's
+        options.
+        """
         if self._options.mode is not Mode.REPLACE:
             return interrupted if interrupted is not None and self._fits(interrupted) else None
         plan = self._current_plan

@@ -73,7 +73,10 @@ class TieredPart(NamedTuple):
     end_offset: int
     """The offset at which the tiered part ends, and the backup's own records take over."""
     seed_files: dict[str, bytes]
-    """The producer snapshot and leader epochs that the log needs to begin at `end_offset`, by file name."""
+    """The contents of the producer snapshot and the leader epoch checkpoint, by file name.
+
+    The restored log needs these files, because its local segments begin only at `end_offset`.
+    """
     downloads: list[RemoteRange]
     open_transactions: dict[int, int]
     """The first offset of each transaction that is open at the end of the tiered part, by producer id."""

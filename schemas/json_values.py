@@ -148,9 +148,10 @@ def as_float(value: float | Decimal, kind: str) -> float:
 
 
 def keeps_digits(value: float | Decimal, kind: str) -> bool:
-    """Whether a number can be stored as a `float` or `double` (`kind`) without visible change.
+    """Whether a number looks unchanged after it is stored as a `float` or `double`, as `kind` says.
 
-    That is the case if the stored number is exactly equal, or if it prints with the same digits, as 0.1 does.
+    The stored number must either be exactly equal, or print with the same digits. For example, 0.1 has no exact binary
+    form, but still prints as 0.1.
     """
     number = float(value)
     if kind == "float":

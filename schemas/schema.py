@@ -180,9 +180,10 @@ class Schema(ABC):
         """Returns the name of a type or a file that the schema and its references define in different ways."""
 
     def _every_reference(self) -> list[tuple[str, Self]]:
-        """Returns all transitive references as (name, schema) pairs.
+        """Returns all direct and indirect references as (name, schema) pairs.
 
-        Unlike `all_references`, this includes every schema that is referred to under the same name.
+        If several schemas are referred to by the same name, all of them are included. `all_references` keeps only the
+        first.
         """
         found: list[tuple[str, Any]] = list(dict.fromkeys(self._direct))
         seen = set(found)

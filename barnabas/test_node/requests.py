@@ -200,8 +200,10 @@ def _committed_batches(batches: Sequence[RecordBatch]) -> list[RecordBatch]:
 
 
 def is_elsewhere(error_code: int, message: str | None = None) -> bool:
-    """Whether an error code means that the request must be sent to another node. Returns False if there is no error,
-    and raises ApiError for any other error."""
+    """Whether a response's error code says that the request must be sent to another node.
+
+    Returns False for a successful response. Raises ApiError for all other error codes.
+    """
     if error_code and error_code not in _ELSEWHERE:
         raise ApiError(ErrorCode(error_code), message)
     return error_code != 0

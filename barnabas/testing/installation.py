@@ -30,7 +30,7 @@ VARIABLE: Final = "BARNABAS_COMMAND"
 VERSION_TIMEOUT_S: Final = 60.0
 _IS_BUNDLED: Final = __package__ == BUNDLED_NAME
 _FOREIGN: Final = ("COV_CORE_", "COVERAGE_PROCESS_", "PYTHONWARNINGS", "PYTHONASYNCIODEBUG", "PYTHONPATH")
-"""The prefixes of environment variables that a node does not inherit from the tests.
+"""The prefixes of the environment variables that are removed before a test node starts.
 
 These variables would slow the node down, turn its warnings into errors, or put the user's modules on its path.
 """

@@ -150,10 +150,10 @@ class AutoTopics:
     def create_as_given(
         self, topics: Sequence[CreateTopicsRequest.CreatableTopic], origin: Origin, pause_s: float
     ) -> dict[str, str]:
-        """Starts creating topics with the settings given in `topics`.
+        """Starts creating `topics` with exactly the settings that they specify, and does not wait for the result.
 
-        A topic whose creation has failed is skipped for the next `pause_s` seconds. Returns the skipped topics, each
-        with the reason for its failure.
+        If a creation fails, later calls skip that topic for `pause_s` seconds. The result maps each topic that this
+        call has skipped to the reason for its earlier failure.
         """
         now_s = self._clock.monotonic()
         self._failures = {name: failure for name, failure in self._failures.items() if failure[0] > now_s}

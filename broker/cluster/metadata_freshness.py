@@ -55,8 +55,10 @@ class MetadataFreshnessCheck:
         return await asyncio.shield(self._asking)
 
     async def is_known_now(self) -> bool:
-        """Confirms that this node has all metadata committed before this call. Unlike `is_known`, it does not rely on a
-        check in progress, which may be a second old.
+        """Whether this node can confirm that it has all metadata that was committed before this call.
+
+        `is_known` reuses a check that is already running, and that check may be a second old. This method waits for the
+        running check to end, and then uses a newer one.
         """
         if self._asking is not None and not self._asking.done() and not await self.is_known():
             return False

@@ -120,8 +120,11 @@ class PeerProbes:
         self._clock = clock
         self._states: dict[Target, _ProbeState] = {}
         self._reached: set[Target] = set()
-        """The listeners that a probe has ever reached. An entry is kept when its broker restarts, so that a port which
-        is blocked after the restart is recognized as a fault."""
+        """The listeners that a probe has reached at least once.
+
+        An entry survives a restart of its broker. So if the port is blocked after the restart, that still counts as a
+        fault.
+        """
 
     def update(self, cluster: ClusterImage, targets: list[Target]) -> None:
         """Sets the listeners to probe. Failures of a broker that has since been fenced or restarted are forgotten."""

@@ -199,8 +199,10 @@ class BrokerLifecycle:
         self._wake.set()
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
-        """Watches for this broker's own registration. This publisher is installed after those that must finish before
-        the broker counts as caught up."""
+        """Watches the metadata for this broker's own registration, which shows that the broker has caught up.
+
+        Install this publisher after all publishers that must have processed the metadata by then.
+        """
         self._reports_cordoned = (
             self._cordoned_directories is not None and image.features.metadata_version.is_cordoned_log_dirs_supported
         )
@@ -327,10 +329,10 @@ class BrokerLifecycle:
         return await self._heartbeat()
 
     def _check_epoch_is_own(self) -> None:
-        """Raises STALE_BROKER_EPOCH if the metadata assigns this broker's epoch to another process.
+        """Raises STALE_BROKER_EPOCH if the metadata says that this broker's epoch belongs to another process.
 
-        That can happen if two separate quorums have assigned the same epoch. The controller cannot detect it, because
-        heartbeats carry only the epoch and not the process's incarnation id.
+        That can happen if two separate quorums have each given the same epoch to a different process. The controller
+        cannot detect it, because a heartbeat has only the epoch, and not the process's incarnation id.
         """
         stored = self._stored_registration()
         if (

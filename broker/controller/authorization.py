@@ -57,10 +57,10 @@ Permitted: TypeAlias = tuple[Message, Finish]
 
 
 def authorize(request: Message, requester: Requester, image: MetadataImage) -> Permitted | None:
-    """Removes the topics or configuration resources that the requester may not change from a request.
+    """Authorizes each topic or configuration resource of a request separately.
 
-    Returns the reduced request and a function that adds the authorization errors to its response. Returns None if
-    everything is allowed, or the request is not authorized per resource.
+    If some are denied, it returns the request without them, and a function that adds their errors to the response. It
+    returns None if all are allowed, or if this type of request is authorized only as a whole.
     """
     permit = _PERMITS.get(type(request))
     return None if permit is None else permit(request, requester, image)

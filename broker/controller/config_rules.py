@@ -57,10 +57,11 @@ class NodeConfigRules:
 
     @staticmethod
     def is_known(resource_type: int, key: str) -> bool:
-        """Whether this release recognizes a configuration key found in the metadata log.
+        """Whether this release knows a configuration key from the metadata log. For a broker, every key counts as
+        known.
 
-        Unknown keys that another release has left on a topic or group are ignored, because they would make every later
-        change fail (KafkaConfigSchema). Brokers may have keys of any name.
+        Another release may have left unknown keys on a topic or group. They are ignored, because validating them would
+        make every later change of that topic or group fail. Counterpart: KafkaConfigSchema.
         """
         if resource_type == ResourceType.BROKER:
             return True

@@ -66,8 +66,9 @@ def add_min_isr_changes(view: ControllerView, result: ControllerResult[Response]
 
 
 def _guaranteed_min_isr(view: ControllerView, topic_name: str) -> int:
-    """Returns the min.insync.replicas that the controller can rely on for a topic. Without ELR that is 1, because each
-    leader may have its own setting.
+    """Returns the min.insync.replicas that the controller can assume a topic's leaders to enforce.
+
+    Without the ELR feature this is 1, because each broker may have its own value in its properties file.
     """
     return view.min_insync_replicas(topic_name) if view.image.features.is_elr_enabled else 1
 

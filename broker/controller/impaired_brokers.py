@@ -29,9 +29,10 @@ logger = logging.getLogger(__name__)
 
 DEMOTION_S: Final = 180.0
 RESIGN_INTERVAL_S: Final = 60.0
-"""The minimum time between two resignations of an active controller whose own machine is impaired.
+"""The minimum time between two resignations of an active controller that runs on an impaired machine.
 
-If it is elected again within this time, it stays active, and moves the leaderships off its broker itself.
+The controller may be elected again within this time. It then stays active, and itself moves the partition leaderships
+off the impaired broker.
 """
 VERDICTS_PER_ROUND: Final = 3
 """How often the brokers' health reports are evaluated, per round in which each broker sends one heartbeat.

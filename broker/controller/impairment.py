@@ -24,9 +24,9 @@ from protocol.extensions.node_health import (
 )
 
 SLOWER_FACTOR: Final = 10
-"""A hung disk counts as a fault only if it is this many times slower than the slowest disk of the other machines.
+"""How many times slower than all disks of other machines a disk must be to count as hung.
 
-Otherwise all disks may simply be overloaded.
+Without this comparison, a cluster in which all disks are overloaded would seem to have a fault.
 """
 WITNESSES_MIN: Final = 2
 """The minimum number of failed probes for declaring a broker impaired. If only one probe fails, the fault may be at
@@ -122,10 +122,10 @@ class Evidence:
         return None
 
     def _judge_outgoing(self, node: int, ignored: Collection[Machine] = ()) -> Impairment | None:
-        """Returns an impairment if the broker cannot connect to any other broker, although the other brokers can reach
-        each other.
+        """Returns an impairment if the broker `node` cannot connect to any other broker, and otherwise None.
 
-        Such a broker can neither replicate from leaders nor complete the transactions that it coordinates.
+        Other machines must be able to reach the same listeners, which shows that the fault is at `node`. A broker with
+        this fault can neither replicate from leaders nor complete the transactions that it coordinates.
         """
         probes = self._list_outgoing(node)
         if not self._are_all_unreachable(probes):
@@ -161,10 +161,11 @@ def summarize(report: HealthReport, after_ms: int) -> object:
 
 
 def can_elect_without(nodes: Set[int], voters: Collection[int], following: Collection[int], reports: Reports) -> bool:
-    """Whether the quorum could elect a leader without the voters in `nodes`.
+    """Whether the quorum could still elect a leader if the voters in `nodes` took no part.
 
-    That needs a majority of all `voters`. A voter counts towards it only if it is in `following` (it is fetching the
-    metadata log), and no report says that its controller listener is unreachable.
+    An election needs a majority of all `voters`. A remaining voter counts only if it is in `following`, which lists the
+    voters that are fetching the metadata log. It does not count if a report says that its controller listener is
+    unreachable.
     """
     closed = {
         each.node

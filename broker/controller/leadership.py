@@ -146,8 +146,8 @@ def reported_log_records(view: ControllerView, reports: LogReports) -> Steps[lis
 def full_disk_records(view: ControllerView, broker_id: int) -> Steps[list[VersionedRecord]]:
     """Returns records that move the leaderships on the broker's full disks to in-sync replicas with free space.
 
-    The broker also leaves the ISR if enough replicas remain, so that the new leader does not wait for it. The broker
-    may be unable to follow at all: if its metadata log is on the full disk, it never learns of the new leader.
+    The broker is also removed from the ISR if enough replicas remain, so that the new leader does not wait for it. It
+    might never fetch from that leader: if its metadata log is on the full disk too, it cannot learn of the change.
     """
 
     def is_concerned(partition: PartitionRegistration) -> bool:

@@ -268,9 +268,10 @@ class PartitionChange:
         self._candidates = []
 
     def _complete_last_loss(self) -> None:
-        """Fills in the end offset of the partition's last recorded data loss, once the leader has reported its log.
+        """Fills in the offset of the partition's last recorded data loss, if that offset is still unknown.
 
-        That offset is unknown at first if an operator forced the election before the report.
+        The offset is the end of the elected leader's log. It is unknown at first if an operator forced the election
+        before that leader had reported its log.
         """
         if self._losses and (last := self._losses[-1]).end_offset == UNKNOWN:
             report = self._reports(last.leader_epoch)[0].get(self._partition.leader)
@@ -473,8 +474,10 @@ class Reassignment(NamedTuple):
 
 
 class ReassignmentRevert(NamedTuple):
-    """The replicas and ISR that a partition returns to when its reassignment is cancelled. `is_unclean` is set if only
-    added replicas are in sync, so that a replica that may lack records has to lead.
+    """The replicas and ISR that a partition returns to when its reassignment is cancelled.
+
+    `is_unclean` is set if none of the original replicas is in sync. One of them must then lead, although it may lack
+    records.
     """
 
     replicas: tuple[int, ...]

@@ -125,10 +125,10 @@ def replication_error(replication_factor: int, reason: str) -> ApiError:
 
 
 def default_directory(cluster: ClusterImage, broker_id: int, *, has_directory_ids: bool) -> Uuid:
-    """Returns the log directory to record for a new replica.
+    """Returns the log directory id to store in the metadata for a new replica on this broker.
 
-    The controller knows the directory only if the broker has just one. Otherwise the result is a placeholder, and the
-    broker later reports the directory that it has chosen.
+    If the broker has exactly one log directory, this is its id. Otherwise it is a placeholder, and the broker later
+    reports which directory it has chosen.
     """
     broker = cluster.brokers.get(broker_id)
     if not has_directory_ids:

@@ -158,8 +158,10 @@ def _create_topic(
 
 
 def _check_new_name(view: ControllerView, name: str, folders: Mapping[str, str] | None) -> None:
-    """Raises ApiError unless a new topic may have this name. On a case-insensitive file system, `folders` maps the
-    lowercase names of the existing topics to their real names.
+    """Raises ApiError unless a new topic may have this name.
+
+    `folders` is None unless the file system is case-insensitive. It then maps the lowercase names of the existing
+    topics to their real names, to detect that `Orders` would share folders with `orders`.
     """
     if name == CLUSTER_METADATA_TOPIC:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"{name} is the cluster's own log and cannot be created.")

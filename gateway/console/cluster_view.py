@@ -21,9 +21,10 @@ class TopicRow(NamedTuple):
     partitions: int
     replicas: int
     records: int | None
-    """The number of offsets in the topic, or None unless it is known for all partitions.
+    """The number of offsets in the topic, or None if it is unknown for any partition.
 
-    This includes transaction markers, and records that compaction has removed.
+    It can exceed the number of records, because it includes transaction markers and offsets that compaction has
+    removed.
     """
     size: int | None
     """The topic's size in bytes, or None unless the brokers report it for all partitions."""

@@ -181,7 +181,7 @@ class _Sampler:
 def _may_describe_cluster(client: Client) -> bool:
     """Whether the user has the Describe permission on the cluster. True if that is unknown.
 
-    Log sizes are polled only with this permission, because each denied poll would count as a failed request.
+    The poller asks for log sizes only if this is True. Without the permission, every poll would add a failed request.
     """
     try:
         response = client.ask(

@@ -38,10 +38,10 @@ class KeyedExecutor:
         self._limits: dict[Hashable, _Limit] = {}
 
     async def run(self, key: Hashable, work: Callable[[], T], user: str = "") -> T:
-        """Runs blocking work on a thread, after waiting if too much other work with the same `key` is running.
+        """Runs blocking work on a thread, and returns its result.
 
-        Raises BusyError if the wait is too long. Keys are counted separately for each `user`, and one user gets at most
-        a quarter of the threads.
+        If this `user` already has too much work running with the same `key`, the call waits. It also waits if the user
+        occupies a quarter of all threads. Raises BusyError if the wait is too long.
         """
         return await self.admit(key, lambda: self.on_thread(work), user)
 

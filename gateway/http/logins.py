@@ -144,8 +144,8 @@ class Logins:
     def _is_still_valid(self, key: bytes, known: _CachedLogin) -> bool:
         """Whether a cached login is still valid.
 
-        If its last check is too old, the login is tried at the cluster again, and is removed from the cache if the
-        cluster rejects it. Raises ClientError if the cluster is unavailable.
+        A login that was checked recently counts as valid. Otherwise this logs in to the cluster again, and evicts the
+        login from the cache if that is rejected. Raises ClientError if the cluster is unavailable.
         """
         if known.is_recent(self._clock()):
             return True

@@ -22,8 +22,8 @@ FIRST_REQUEST_S: Final = 30.0
 class _ResponseTransport:
     """Combines the headers of an HTTP response and the start of its body into one write.
 
-    This works if the body follows in the same iteration of the event loop. uvicorn writes the two separately, which
-    takes two system calls and wakes the client twice.
+    uvicorn writes the two separately, which takes two system calls and wakes the client twice. So this wrapper holds
+    the headers back until the body is written, but at most until the event loop's next iteration.
     """
 
     def __init__(self, transport: asyncio.Transport, loop: asyncio.AbstractEventLoop) -> None:

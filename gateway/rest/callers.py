@@ -96,8 +96,8 @@ class Caller:
     def client(self, *, is_for_writing: bool = False) -> Iterator[Client]:
         """Lends a Kafka client that is logged in as the user of this request.
 
-        The pool does not limit how many clients it lends here. So call this only from work in an executor, which limits
-        the concurrency.
+        There is no limit on the number of clients that are lent this way. So call this only from work in an executor,
+        which limits how much runs at once.
         """
         with self.user.clients.lend_without_limit(is_for_writing=is_for_writing) as client:
             try:

@@ -98,9 +98,10 @@ class Instance:
         return not was_running
 
     def touch(self, settings: Settings) -> None:
-        """Resets the idle timeout, and makes new connections use the credentials of the current request.
+        """Marks the consumer instance as used by a request, which resets its idle timeout.
 
-        The credentials are updated because the token with which the instance was created may expire.
+        The consumer also takes over the request's credentials from `settings`, for its new connections. The token with
+        which the instance was created may have expired by then.
         """
         self._used_s = time.monotonic()
         self.consumer.adopt(settings)

@@ -179,10 +179,10 @@ class Parser:
         )
 
     def _fits(self, type_: Type, value: Any, depth: int) -> bool:
-        """Whether `value` is a valid default for the type, by Java's rules.
+        """Whether `value` is a valid default for the type, by the rules of Java's Avro library.
 
-        Java's rules check neither that an enum's default is one of its symbols, nor that a fixed type's default has the
-        right size.
+        Those rules are lax in two places. An enum's default may be any string, and a fixed type's default may have any
+        size.
         """
         self._budget.spend()
         check_depth(depth, "default")

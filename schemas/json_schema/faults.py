@@ -19,8 +19,8 @@ class Step(NamedTuple):
 class Fault(NamedTuple):
     """One incompatibility between two subschemas.
 
-    The path is relative to the two subschemas, not to the root. That is because each pair of subschemas is compared
-    only once, but may be reached by many paths.
+    The path starts at these subschemas, not at the root. Each pair of subschemas is compared only once, and the same
+    fault is reused for every path that leads to the pair.
     """
 
     error_type: str

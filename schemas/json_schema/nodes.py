@@ -137,10 +137,10 @@ class Linker:
         return Graph(root, tuple(self._imports), self._dynamic)
 
     def _refuse(self, path: _Path, cause: str) -> None:
-        """Raises InvalidSchemaError for the subschema at `path`.
+        """Reports an invalid subschema at `path`.
 
-        If the schema is one that a registry has already stored, nothing is raised. The caller then ignores the invalid
-        part.
+        For a new schema, this raises InvalidSchemaError. For a schema that a registry has already stored, it just
+        returns, and the caller ignores the invalid part.
         """
         if not self._stored:
             raise InvalidSchemaError(f"The schema at {shown(_pointer(path))} {cause}.")

@@ -56,8 +56,9 @@ class Unit:
                 raise _unknown(name, user(), [each for each in self.imports() if not visible.has_file(each)])
 
     def needed(self) -> list[str]:
-        """Returns the paths of the files that this file needs: its imports, and the files whose types it uses without
-        importing them.
+        """Returns the paths of the .proto files that this file depends on.
+
+        These are its imports, plus any file that declares a type which this file uses without an import.
         """
         paths = [self._visible.path_of(each) for each in self.used.values() if each.unit is not self and self._visible]
         return list(dict.fromkeys([*self.imports(), *paths]))

@@ -42,7 +42,9 @@ class ProtobufSchema(Schema):
 
     def _with_messages(self) -> Unit:
         """Returns the .proto file that defines the messages of this schema's values. This is normally the schema's own
-        file. If that file has no types and exactly one public import, it is the imported file."""
+        file. But a file may declare no types and merely re-export one other file with `import public`. The result is
+        then that other file.
+        """
         file = self._unit.file
         if file.messages or file.enums or len(file.public_imports) != 1:
             return self._unit

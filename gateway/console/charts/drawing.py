@@ -15,9 +15,9 @@ from common.quantities import duration_text, size_text
 
 SPAN_MS_MIN: Final = 2000
 GAP_MS: Final = 30_000
-"""The longest interval between two polls that a chart still connects with a line.
+"""The longest time between two polls whose points a chart still connects with a line.
 
-A longer interval means that polling was paused.
+After a longer time, polling was evidently paused, and the chart shows a gap.
 """
 MARK_WIDTH_MIN: Final = 0.6
 """The minimum width of a shaded span in a chart. It keeps a gap of one minute visible in a chart of a whole day."""

@@ -20,7 +20,7 @@ class HistoryExtent(NamedTuple):
     """How far back the brokers' time series go, and where they end."""
 
     samples: int
-    """The age of the oldest recorded point, as a number of sampling intervals."""
+    """The length of the recorded history, counted in sampling intervals."""
     end_ms: int
     interval_ms: int
 

@@ -32,7 +32,10 @@ PATIENCE_S: Final = 1.0
 FRESH_S: Final = 60.0
 RETRY_S: Final = 5.0
 SAMPLING_S: Final = 1.0
-"""How long the brokers may need to take a sample, counted from the time when it is due."""
+"""The time that brokers are allowed for taking a sample.
+
+Cached time series are fetched again this long after the brokers' next sample is due.
+"""
 
 
 class Summary(NamedTuple):

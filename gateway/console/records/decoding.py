@@ -44,9 +44,9 @@ class RecordDecoder:
         return record
 
     def why_not(self, data: bytes | None, headers: Headers = (), part: str = "value") -> str:
-        """Returns why a key or value with a schema id could not be decoded.
+        """Explains why a key or value was not decoded, although it carries a schema id.
 
-        Empty if it was decoded or has no schema id.
+        Returns an empty string if it was decoded, or if it has no schema id.
         """
         if data is None or isinstance(data, Json) or not names_schema(data, headers, part):
             return ""

@@ -83,9 +83,10 @@ def _is_debezium(fields: Mapping[str, msgspec.Raw]) -> bool:
 
 
 def _select(envelope: Content, fields: Mapping[str, msgspec.Raw], names: Iterable[str], label: str) -> Content:
-    """Returns the first of the fields `names` that is not null, as the envelope's content.
+    """Returns the payload of an envelope, which is the first non-null field among `names`.
 
-    If that field is a string that contains JSON, as in events from MongoDB, the JSON is extracted.
+    If that field is a string with JSON inside, as in events from MongoDB, the payload is that JSON. If all the fields
+    are null, the whole envelope is returned.
     """
     for name in names:
         if (data := bytes(fields.get(name, b"null"))) != b"null":

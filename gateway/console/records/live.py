@@ -15,9 +15,9 @@ from gateway.console.records.cursor import Span
 from protocol.ids import TopicPartition
 
 NOT_STARTED: Final = Span(10**18 - 1, 10**18 - 1)
-"""The placeholder position of a partition that has had no leader since the live view began.
+"""The read position of a partition that the live view has not begun to read, because it has had no leader.
 
-Once the partition has a leader, reading starts at the end of its log.
+The offset is beyond any real log. So once the partition has a leader, reading starts at the end of its log.
 """
 
 
@@ -42,9 +42,10 @@ def follow_ends(
 
 
 def keep_newest(spans: Mapping[int, Span], count: int) -> dict[int, Span]:
-    """Shortens the ranges so that together they have at most `count` offsets, keeping the newest offsets of each.
+    """Shortens the offset ranges to at most `count` offsets in total, keeping the newest offsets of each range.
 
-    Each range gets an equal share of `count`. What a short range does not use goes to the longer ones.
+    The ranges share `count` equally, and a short range leaves its unused share to the others. For example, with a
+    `count` of 100, ranges of 10, 200 and 300 offsets keep 10, 45 and 45.
     """
     kept = {}
     by_length = sorted(spans.items(), key=lambda item: item[1].limit - item[1].at)

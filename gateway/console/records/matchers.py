@@ -68,8 +68,8 @@ class UnescapingMatcher:
     def __init__(self, matcher: Matcher, escapes: re.Pattern[bytes]) -> None:
         """Wraps `matcher`.
 
-        The regex `escapes` finds the JSON escapes that could hide a match. Data without any of these escapes is
-        searched only as stored.
+        `escapes` is a regex for the JSON escapes that could hide a match. Data is unescaped and searched a second time
+        only if it contains one of them.
         """
         self._matcher = matcher
         self._find_escape = escapes.search

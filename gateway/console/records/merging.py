@@ -65,9 +65,10 @@ class Merger:
         return rows
 
     def spans(self) -> dict[int, Span]:
-        """Returns the offset range of each partition that the next page must read.
+        """Returns the offset range that the next page must read, by partition number.
 
-        Rows that were scanned but not taken are inside these ranges, so they are scanned again.
+        A range begins at the first row that `take` has not returned. So rows that were scanned but not shown are
+        scanned again for the next page.
         """
         spans = {}
         for number, (scanned, limit) in self._unscanned.items():

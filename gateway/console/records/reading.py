@@ -87,8 +87,8 @@ def begin(
 ) -> Cursor:
     """Returns the cursor for the first page of records.
 
-    The range starts at `offset`, at `time_ms`, or else at the start of the log. A live view starts at the end. With
-    `until_ms`, the range may still include some later records, which the search then filters out.
+    The range starts at `offset`, at `time_ms`, or else at the start of the log. A live view starts at the end.
+    `until_ms` sets an approximate end: the range may include some later records, and the search filters those out.
     """
     wanted = [TopicPartition(topic.name, number) for number in topic.readable]
     ends = offsets_at(client, wanted, LATEST) if until_ms is None else find_ends(client, wanted, until_ms)

@@ -81,10 +81,10 @@ def row_of(partition: int, record: Record, columns: Sequence[Path] = (), *, is_t
 
 
 def _show_content(data: bytes | None) -> Preview:
-    """Returns the preview of a record's value. For an envelope, such as a Debezium event, it shows only the payload.
+    """Returns the preview of a record's value for the list of records.
 
-    Previews of whole envelopes would all begin with the same text. But if the user has chosen a format, the whole value
-    is previewed.
+    If the value is an envelope, such as a Debezium event, the preview shows only its payload. Otherwise all rows would
+    begin with the same envelope text. If the user has chosen a format, envelopes are not unwrapped.
     """
     whole = shown(data, CUT)
     if not data or whole.kind != "text" or whole.format:

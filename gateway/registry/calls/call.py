@@ -33,9 +33,10 @@ def take_context(request: Request) -> None:
 
 
 def takes_new_fields(request: Request) -> bool:
-    """Whether the client accepts the newer response fields. Old clients fail if a response has them.
+    """Whether the client accepts the response fields that newer registries have added, such as `guid`.
 
-    Confluent's newer clients announce their support in a header. franz-go also expects the new fields.
+    Old clients fail if a response has these fields. Confluent's newer clients announce their support in a header.
+    franz-go expects the fields too, and is recognized by its User-Agent.
     """
     return request.header(TAKES_NEW_FIELDS).lower() == "true" or request.header("user-agent").startswith("franz-go")
 

@@ -71,10 +71,11 @@ def register(call: Call) -> Outcome[dict[str, Any]]:
 
 
 def _receipt(call: Call, schema_request: drafts.RegisterSchemaRequest, stored: Version) -> dict[str, Any]:
-    """Builds the response to a schema registration. It has either only the schema id, or the full version.
+    """Builds the response to a schema registration.
 
-    The full version is sent if the client accepts the newer response fields. It is also sent if the stored metadata or
-    rules differ from those in the request, because the client has to run the stored rules.
+    Old clients normally get only the schema id, and newer clients get the whole stored version. Old clients get the
+    whole version too if its metadata or rules differ from the request's, because the client has to run the stored
+    rules.
     """
     if call.takes_new_fields or (stored.metadata, stored.rule_set) != (
         schema_request.metadata,

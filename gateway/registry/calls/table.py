@@ -31,9 +31,10 @@ class Route(NamedTuple):
     mode: ExecutionMode
     answer: Callable[[Call], Any]
     shortcut: Callable[[Call], Any] | None = None
-    """A function that returns the response if the request would change nothing, and otherwise None.
+    """A function that answers a write request without writing, if the request would change nothing.
 
-    Followers run it too, before they forward the request to the leader.
+    An example is the registration of an existing schema. The function returns None if a write is needed. A follower
+    registry calls it too, and forwards the request to the leader only after None.
     """
 
 

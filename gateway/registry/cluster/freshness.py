@@ -17,7 +17,10 @@ from gateway.registry.cluster.topic import SchemasTopic
 
 WAIT_S: Final = 2.0
 REST_S: Final = 2.0
-"""After a follower has failed to catch up with the topic, how long it answers requests without trying again."""
+"""How long a follower registry stops trying to catch up with `_schemas` after an attempt has failed.
+
+Meanwhile it answers requests from its current state.
+"""
 
 
 class Freshness:

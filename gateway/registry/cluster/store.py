@@ -70,9 +70,9 @@ class Store:
 
     @contextmanager
     def held(self) -> Iterator[State]:
-        """Keeps the state and the read position from changing during a `with` block.
+        """Locks the registry's state and read position for a `with` block, so that neither changes.
 
-        The block may take long, because it does not delay lookups on the event loop.
+        The block may run for a long time, because lookups on the event loop do not need this lock.
         """
         with self._turn:
             yield self.state

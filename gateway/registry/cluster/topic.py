@@ -130,10 +130,11 @@ class SchemasTopic:
         return self._at_leader(attempt)
 
     def append(self, changes: Sequence[TopicRecord], sequence: int) -> int | None:
-        """Appends records with a sequence number, and returns the batch's offset; None if the sequence is rejected.
+        """Appends records as one batch with the producer sequence number `sequence`, and returns the batch's offset.
 
-        If another registry has already used this sequence number, the broker may treat the batch as a duplicate, and
-        return the offset of the other registry's batch. Retrying is harmless.
+        If another registry has already used that number, there are two possible outcomes. The broker may reject the
+        batch, and the result is None. Or it may take the batch for a duplicate, and return the offset of the other
+        registry's batch. Retrying is harmless.
         """
         now_ms = time.time_ns() // 1_000_000
         records = [Record(place, now_ms, key, value) for place, (key, value) in enumerate(changes)]

@@ -67,7 +67,7 @@ class Writer:
     ) -> bool:
         """Writes `changes` to the topic, and returns whether they took effect.
 
-        False means that another registry's write got in the way.
+        False means that they conflicted with a write of another registry.
 
         `position` is how far the topic had been read when the changes were computed. `seen` collects the records that
         the reader thread applies meanwhile.

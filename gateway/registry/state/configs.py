@@ -41,7 +41,7 @@ def level_named(text: str) -> str:
 def own_config(state: State, scope: str) -> Config | None:
     """Returns the settings that were set directly on a subject or context, or None if there are none.
 
-    The compatibility level in the result is the effective one, which may be inherited.
+    One field is an exception: if the compatibility level is not set there, the result has the inherited level.
     """
     config = state.configs.get(scope, Config() if scope in _ALWAYS_SET else None)
     return None if config is None else replace(config, compatibility_level=state.config_in(scope).compatibility_level)

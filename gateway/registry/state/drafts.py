@@ -106,7 +106,10 @@ class Draft:
                 yield stored
 
     def equals(self, version: Version) -> list[Version]:
-        """Returns the stored versions in this context with exactly the content of `version`, one per schema id."""
+        """Returns the stored versions that have exactly the same content as `version`, in any subject of its context.
+
+        If several of them share a schema id, only one is returned.
+        """
         context = context_of(version.subject)
         found = self._state.with_guid(version.guid())
         return [each for each in found if context_of(each.subject) == context and each.content == version.content]

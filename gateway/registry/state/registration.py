@@ -201,9 +201,10 @@ def _new_context_records(state: State, context: str) -> list[TopicRecord]:
 
 
 def _superseded_tombstones(state: State, new: Version) -> list[TopicRecord]:
-    """Returns tombstones for the subject's earlier, soft-deleted versions that have the same schema id as `new`.
+    """Returns tombstones for the soft-deleted versions that `new` makes redundant.
 
-    A version that another schema refers to is kept.
+    These are the subject's earlier versions with the same schema id. A version gets no tombstone if another schema
+    refers to it.
     """
     versions = state.uses(context_of(new.subject), new.id).get(new.subject, ())
     old = (each for each in versions if each.deleted and each.version < new.version and not state.referrers(each, True))

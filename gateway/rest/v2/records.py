@@ -65,7 +65,10 @@ async def records(request: Request, caller: Caller, instance: Instance, bytes_ma
 
 
 class _Wait(NamedTuple):
-    """What to wait for after an empty poll: data on a broker connection, a timeout, or a change of the instance."""
+    """The events to wait for after a poll has returned no records.
+
+    The wait ends when one of the broker `connections` has data, after `seconds`, or when `changed` completes.
+    """
 
     connections: list[Connection]
     seconds: float

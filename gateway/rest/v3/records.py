@@ -102,7 +102,10 @@ async def _answers(
 
 
 def _split(splitter: Splitter, piece: bytes) -> tuple[list[bytes], ApiError | None]:
-    """Returns the JSON objects that this chunk of the request completes, and any error that stopped the parsing."""
+    """Feeds the next chunk of a request body to `splitter`, and returns (complete JSON objects, error).
+
+    The error is None unless parsing has failed. The objects before the failure are still returned.
+    """
     objects: list[bytes] = []
     try:
         for each in splitter.objects(piece):
