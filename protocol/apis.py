@@ -121,11 +121,11 @@ For this id, a broker always lists that API in its ApiVersions response. Brokers
 not.
 """
 SERIES_CLIENT_ID: Final = "barnabas-series"
-"""The client id that a client uses to read a broker's time series.
+"""The client id with which a client reads a broker's time series. A broker that records time series advertises
+Barnabas's private API to this id in its ApiVersions response.
 
-For this id, a broker that records time series lists Barnabas's private API in its ApiVersions response. The id differs
-from PRIVATE_CLIENT_ID so that a broker of release 0.6 never gets a time series call. That release would report the call
-as an access denial.
+PRIVATE_CLIENT_ID cannot be used for this. A broker of release 0.6 advertises the API to that id, but does not know the
+time series call, and would report it as an access denial.
 """
 NODE_SOFTWARE: Final = "barnabas-node"
 """The client software name with which nodes identify themselves in ApiVersions.

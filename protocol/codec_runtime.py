@@ -141,10 +141,10 @@ def records_size(records: RecordBytes) -> int:
 
 
 def write_records(records: Buffer | list[Buffer], parts: list[Buffer], cuts: list[int]) -> None:
-    """Appends record data to an encoder's output, `parts`.
+    """Appends record data to `parts`, the list of buffers that an encoder produces.
 
-    It adds to `cuts` the index of each piece that must not be copied later. These pieces are large buffers, and file
-    ranges of any size, because reading a file may block.
+    Most parts are later joined into one buffer, which copies them. The indexes of parts that must not be copied are
+    added to `cuts`. These are large buffers, and all file ranges, because reading a file may block.
     """
     for piece in (records,) if isinstance(records, bytes | bytearray | memoryview) else records:
         if len(piece) >= UNCOPIED_BYTES_MIN or not isinstance(piece, bytes | bytearray | memoryview):

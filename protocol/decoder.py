@@ -46,10 +46,11 @@ class DecoderSource(Source):
         return "\n".join(head + self.lines) + "\n"
 
     def flush(self, prefix: str = "") -> str:
-        """Emits one unpack call for the pending fixed-size fields.
+        """Emits one unpack call that reads all pending fixed-size fields.
 
-        `prefix` may be the `struct` format of one more value, which the same call then reads after those fields. The
-        result is the name of the variable that holds this extra value.
+        The same call can also read one more value after them, such as a length prefix. `prefix` is then that value's
+        `struct` format, and the result is the name of the variable that holds it. Without `prefix`, the result is
+        empty.
         """
         extra = self.fresh("n") if prefix else ""
         run = [*self.run, (prefix, extra)] if prefix else self.run

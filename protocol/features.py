@@ -179,9 +179,11 @@ def parse_metadata_version(text: str) -> MetadataVersion:
 class Feature(NamedTuple):
     """A feature other than metadata.version.
 
-    `latest` is the newest production level of Kafka 4.4, and `served` is the highest level that this node supports.
-    `bootstrap` maps each level, from 1 on, to the lowest metadata.version at which a new Kafka cluster starts with that
-    level. `needs_metadata_version` says which metadata.version a level depends on.
+    `latest` is the newest production level in Kafka 4.4, and `served` is the highest level that this node supports.
+
+    `bootstrap` and `needs_metadata_version` both map a level to a metadata.version. In `bootstrap`, it is the first
+    version for which that level is the default of a new Kafka cluster. In `needs_metadata_version`, it is the lowest
+    version with which that level may be enabled.
     """
 
     name: str

@@ -69,6 +69,7 @@ count. Apache Kafka does not prevent such a change.
 def is_hidden_from(pattern: str, topic: str) -> bool:
     """Whether a pattern such as `*` must skip this topic, because the topic is internal.
 
-    A pattern matches an internal topic only if it begins with the topic's leading underscores, as `__*` does.
+    An internal topic matches only patterns that spell out its leading underscores. For example, `__consumer_offsets`
+    matches `__*`, but not `*` or `_*`.
     """
     return topic in INTERNAL_TOPICS and not pattern.startswith(topic[: len(topic) - len(topic.lstrip("_"))])

@@ -31,7 +31,8 @@ class ValueType(IntEnum):
 class Presence(IntEnum):
     """How a field appears in one version of a message.
 
-    An ABSENT field must have its default value, and an IGNORED field may have any value.
+    ABSENT and IGNORED both mean that the version lacks the field. To encode a message, an ABSENT field must be at its
+    default value, while any value of an IGNORED field is dropped.
     """
 
     IN_PLACE, TAGGED, ABSENT, IGNORED, UNKNOWN_TAGS = range(5)

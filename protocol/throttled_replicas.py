@@ -1,12 +1,13 @@
-"""The replication throttle settings of a reassignment, and how they are told apart from throttles that a user has set.
+"""The settings that throttle replication during a reassignment, and how they are told apart from a user's own
+throttles.
 
 Brokers have the throttle rates. Topics have the lists of throttled replicas, with entries of the form PARTITION:BROKER.
 `barnabas cluster reassign` marks its lists with the extra entry `MARK`, which names no real broker. When the
 reassignment ends, marked lists are removed, along with the rates of the brokers in them.
 
-A user may have set the rates of a listed broker, and those rates must be kept. The list then gets a `KEEPS_RATES` entry
-for that broker, and no `MARK`. A controller of an older release does not know `KEEPS_RATES`, and would remove the
-user's rates if it saw `MARK`. Without the mark, it leaves the cleanup to the command.
+If a user has set the rates of a listed broker, those rates must be kept. The list then gets a `KEEPS_RATES` entry for
+that broker, and `MARK` is left out. The reason is that older controllers do not know `KEEPS_RATES`: if they saw `MARK`,
+they would remove the user's rates. Without `MARK`, they leave the cleanup to the command.
 """
 
 from __future__ import annotations

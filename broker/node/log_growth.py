@@ -51,8 +51,8 @@ class LogHistory:
     def estimate_headroom(self) -> float | None:
         """Returns the number of bytes by which the log will still grow before retention stops its growth.
 
-        Returns None if no end of the growth is in sight: the log has no retention limit, or it has already outgrown
-        that limit.
+        Returns None if that cannot be estimated: the log gets no writes, has no retention limit, or is already well
+        beyond that limit.
         """
         config = self.config
         daily = sum(self._appended) * STEPS_PER_DAY / max(1, len(self._appended))

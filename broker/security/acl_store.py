@@ -259,8 +259,11 @@ class AclStore:
         *,
         default: bool,
     ) -> Set[str] | None:
-        """Returns the resource names for which the operation is denied. `default` says whether names without ACLs are
-        allowed. Returns None if checking each name separately would be as fast.
+        """Returns those of the resource `names` for which the operation is denied. `default` is True if resources
+        without ACLs are allowed.
+
+        Returns None if the principal has so many ACLs that this bulk check would save no time. The caller must then
+        check each name itself.
         """
         kind = self._kinds.get(resource_type, _ResourceAcls())
         identities = dict.fromkeys((principal, EVERYONE))

@@ -80,8 +80,8 @@ class Authorizer:
     ) -> bool:
         """Whether the sender may perform the operation on the resource.
 
-        `references` is how often the request names the resource, for the log. Pass `log=False` for a resource that the
-        request does not name, so that a denial is not logged.
+        `references` is the number of times that the request names the resource, and only appears in the log. Pass
+        `log=False` if the request does not name the resource at all. A denial is then not logged.
         """
         question = origin.principal, origin.client_host, operation, resource, name
         if question in self._granted and not audit_logger.isEnabledFor(logging.DEBUG):
@@ -117,11 +117,11 @@ class Authorizer:
         names: Iterable[str],
         resource: ResourceType = ResourceType.TOPIC,
     ) -> bool:
-        """Whether the operation is allowed on all the named resources. This check is for the fast paths, and logs and
-        counts nothing.
+        """Whether the operation is allowed on all the named resources. This check is for the fast paths, and neither
+        logs nor updates the metrics.
 
-        A caller that acts on the result must call `relied_on`, which updates the metrics. The result is always False
-        while debug logging is on, so that the general path runs and logs the grant.
+        A caller that serves the request on this basis must call `relied_on` to update the metrics. While debug logging
+        is on, the result is always False. The request then takes the general path, which logs the grant.
         """
         if audit_logger.isEnabledFor(logging.DEBUG):
             return False
@@ -295,7 +295,12 @@ class Authorizer:
         return None
 
     async def _change_copy(self, changes: Mapping[Uuid, Acl | None], known: Mapping[Uuid, Acl]) -> None:
-        """Swaps in all changes atomically, so that no decision sees a mix of old and new ACLs."""
+        """Applies many ACL changes to a copy of the store, and then swaps the copy in. No request is thus authorized
+        against a mix of old and new ACLs.
+
+        `changes` maps each ACL id to its new ACL, or to None if it was deleted. `known` has the ACLs before the
+        changes.
+        """
         acls = self._acls.copy()
         for some in portions(changes.items(), CHANGES_AT_ONCE):
             for acl_id, acl in some:
@@ -312,7 +317,9 @@ class Authorizer:
 
 
 def _change(acls: AclStore, before: Acl | None, acl: Acl | None) -> bool:
-    """Replaces an ACL with another, or with none. Returns whether anything changed."""
+    """Replaces the ACL `before` with `acl` in the store. `before` is None for an addition, and `acl` is None for a
+    removal. Returns whether anything changed.
+    """
     if before == acl:
         return False
     if before is not None:

@@ -80,7 +80,8 @@ class ListenerSecurity:
     def check(self, tls_state: TlsState | None, *, is_between_brokers: bool) -> None:
         """Raises CredentialsError if an open listener cannot switch to the new TLS state.
 
-        With `is_between_brokers`, brokers with the old and the new state must accept each other.
+        `is_between_brokers` adds a check for the inter-broker listener: a broker with the old TLS state and a broker
+        with the new one must accept each other's certificates.
         """
         if tls_state is None or self._tls_state is None:
             return

@@ -106,7 +106,8 @@ class Login:
     def refusal(self) -> str | None:
         """Why the client's OAUTHBEARER token was rejected, or None.
 
-        The reason is kept here because some clients, such as aiokafka, ignore the error response.
+        Some clients, such as aiokafka, ignore the error response and send an ordinary request. The broker then closes
+        the connection, and gives this as the reason.
         """
         refused = self._server.refused if isinstance(self._server, BearerServer) else None
         return None if refused is None else str(refused)

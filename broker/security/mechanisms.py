@@ -33,8 +33,8 @@ class CredentialsRejectedError(Exception):
 class AuthenticationPendingError(Exception):
     """The credentials cannot be checked yet.
 
-    The check may be retried once, after `ready` has completed. If `ready` is None, the connection is closed so that the
-    client reconnects; many clients would treat an authentication failure as fatal.
+    The caller may await `ready`, and then retry the check once. If `ready` is None, it closes the connection instead,
+    so that the client reconnects. It must not report an authentication failure, which many clients treat as fatal.
     """
 
     def __init__(self, reason: str, ready: Awaitable[object] | None) -> None:
@@ -97,12 +97,12 @@ class PlainServer:
 
 
 def as_java_reads(text: str) -> str:
-    """Returns a name or password in the garbled form that Java produces when it reads a UTF-8 properties file as
-    ISO-8859-1.
+    """Returns a name or password as Java misreads it from a UTF-8 properties file. Java decodes such files as
+    ISO-8859-1, so "é" becomes "Ã©".
 
-    Java clients authenticate with that garbled form, and other clients with the original. Accepting both is safe,
-    because anyone who knows one form can compute the other. The principal keeps the form that the client sent, so that
-    it matches ACLs created with Kafka.
+    Java clients log in with this garbled form, and other clients with the original. Accepting both is safe, because
+    either can be computed from the other. The principal keeps the form that the client sent, so that it matches ACLs
+    created with Kafka.
     """
     return _bytes(text).decode("latin-1")
 
@@ -150,7 +150,8 @@ class UsedCredential(NamedTuple):
 
 
 FindSecret = Callable[[ScramMechanism, str, bool], ScramSecret]
-"""Finds the secret of a user, or of a delegation token, by its name."""
+"""A function that looks up a stored SCRAM credential. It is called as `find(mechanism, name, is_token)`, where `name`
+is a user name or the id of a delegation token."""
 
 
 class ScramServer:
@@ -166,10 +167,10 @@ class ScramServer:
 
     @property
     def refused_user(self) -> str | None:
-        """The user name of a failed SCRAM exchange, whether or not that user exists. None for a delegation token.
+        """The user name of a failed SCRAM login, whether or not that user exists.
 
-        It is also None if the client has not sent its proof yet, because a client that is merely slow has not used a
-        wrong password.
+        None if the login has not failed, or used a delegation token. A client that has not sent its proof yet has not
+        failed: it may just be slow.
         """
         if self._first is None or self._first[0].is_token or not self._is_over or self.identity is not None:
             return None

@@ -27,8 +27,8 @@ class ScramSecrets:
         tokens: TokenSecret | None,
         pepper: bytes,
     ) -> None:
-        """Creates the lookup. `pepper` is a random seed for decoy credentials, used while there is no user to derive
-        them from.
+        """`pepper` is a random seed for the decoy credentials that unknown user names get. It is used only while the
+        cluster has no SCRAM users. Otherwise the decoys are derived from an existing user's credential.
         """
         self._image = image
         self._now_ms = now_ms

@@ -70,7 +70,9 @@ def _parse_key(entry: Any) -> SigningKey | None:
 
 
 def matching_keys(keys: Iterable[SigningKey], header: Mapping[str, Any]) -> list[SigningKey]:
-    """Returns the keys that may have signed a token with this header. A missing key id on either side matches any."""
+    """Returns the keys that may have signed a token with this header. Key ids are compared only if both the header and
+    the key have one.
+    """
     algorithm, key_id = header.get("alg"), header.get("kid")
     return [
         key

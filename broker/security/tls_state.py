@@ -168,9 +168,11 @@ def check_inter_broker(old: TlsState, new: TlsState) -> None:
 def check_to_controllers(old: TlsState, new: TlsState) -> None:
     """Raises CredentialsError if the new TLS state would stop this node from connecting to the controllers.
 
-    Without this check, open connections would hide the problem until the next election. The check assumes that the
-    controllers have the same stores as this node had before. If two nodes with those old stores could not connect to
-    each other, the assumption is wrong and the check is skipped.
+    Without this check, open connections would hide the problem until the next election.
+
+    The controllers' key and trust stores are not known here, so the check assumes that they equal this node's `old`
+    ones. If two nodes with the `old` stores could not connect to each other, that assumption must be wrong, and the
+    check is skipped.
     """
     if not _handshake_problem(old, old) and (problem := _handshake_problem(old, new)):
         raise CredentialsError(

@@ -18,16 +18,20 @@ from protocol.extensions.series_call import GROUPS_MAX, POINTS_KEPT, TOPICS_MAX
 
 STARTS_MAX: Final = 200
 NAMES_PER_ROW: Final = 2
-"""How many topic or group names are remembered, as a multiple of the number of series that a period can have. The spare
-names are for deleted topics and groups. A series whose name has been forgotten counts towards the `OTHERS` row.
+"""How many topic or group names the catalog keeps, as a multiple of the maximum number of series.
+
+The extra names are those of deleted topics and groups, whose old samples still exist. When a name is dropped, its
+samples are added to the `OTHERS` row, the sum of everything without a series of its own.
 """
 TOPICS_PER_GROUP_MAX: Final = 64
 TIMING_TOLERANCE: Final = 0.1
 """The fraction of the sampling interval by which a sample may be early or late."""
 
 Names: TypeAlias = Mapping[str, frozenset[str] | None]
-"""Maps each topic or group name to the topics that a user must also be allowed to describe in order to see its series.
-For a group, these are the topics that it reads. None means all topics.
+"""Maps each topic or group name to the topics that a user must be allowed to describe, in addition to the named
+resource, to see its time series.
+
+For a group, these are the topics that the group reads. None means that the user must be allowed to describe all topics.
 """
 
 
@@ -38,13 +42,12 @@ class Catalog(msgspec.Struct, frozen=True, array_like=True, tag=2):
     intact_since_ms: int = 0
     """The time of the last broker start that found the series file missing or damaged."""
     former_topics: Mapping[str, Mapping[str, int]] = {}
-    """For each group, the topics that it used to read. Each topic maps to the last minute in which it may have counted
-    towards the group's lag. Catalogs written by 0.7.0 lack this field.
-    """
+    """The topics that each group no longer reads, as {group: {topic: minute}}. The minute is the last one in which the
+    group's lag may include that topic. Catalogs written by 0.7.0 lack this field."""
 
     def merge(self, later: Catalog, last_minute: int) -> Catalog:
-        """Returns the combination of this catalog and a `later` one. `last_minute` is the last minute that this, the
-        earlier catalog, covers.
+        """Returns a new catalog that combines this one with a `later` one. This catalog covers the time up to
+        `last_minute`.
         """
         groups = _merge_names(self.groups, later.groups, NAMES_PER_ROW * GROUPS_MAX)
         former_topics = dict(self.former_topics)

@@ -74,9 +74,8 @@ class PeriodValues(msgspec.Struct, frozen=True, kw_only=True, array_like=True, g
     counted_s: float
     """The seconds that this period's counters cover, measured on the monotonic clock."""
     sizes_minute: int | None
-    """The number of the minute at the end of which this period's topic sizes were measured, or None if they were not
-    measured.
-    """
+    """When this period's topic sizes were measured: at the end of the minute with this number. None if they were not
+    measured."""
     brokers: tuple[int, ...]
     topics: Table
     groups: Table

@@ -33,8 +33,10 @@ class _RowFilter:
         self._index_by_id: dict[int, int] = {}
         self._applied: tuple[bytes, set[int]] | None = None
         self._withheld_until: dict[int, float] = {}
-        """The groups whose data is hidden because it includes a topic that the caller may not describe. Maps each
-        group's row id to the last hidden minute, which is infinite if the group still reads that topic.
+        """Maps a group's row id to the last minute whose data is hidden from the caller.
+
+        Data is hidden for the time in which the group read a topic that the caller may not describe. If the group still
+        reads that topic, the value is infinite.
         """
         self.partly_withheld: set[str] = set()
         self.names: list[str] = []

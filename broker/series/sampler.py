@@ -1,8 +1,8 @@
 """Samples a broker's counters, log sizes and latest group lags into a `PeriodValues`.
 
-Only a leader counts a write, so counters add up across brokers. Sizes would be counted twice or not at all if a
-partition's leader changed between two brokers' samples. The broker that samples later has seen the change, and so
-reports that topic's size as unknown.
+Only a leader counts a write, so the counters of all brokers can be added up. Sizes need more care, because brokers do
+not sample at exactly the same moment. If a partition's leader changes in between, its size is counted twice or not at
+all. The broker that samples later sees the leader change, and therefore reports the topic's size as unknown.
 """
 
 from __future__ import annotations
@@ -118,10 +118,10 @@ class SeriesSampler:
                 led.sizes[name] = size
 
     def _read_topics(self, sizes: dict[str, float]) -> Generator[None, None, dict[str, Candidate]]:
-        """Returns each topic's size and its traffic since the last sample.
+        """Returns each topic's size and its traffic since the last sample, by topic name.
 
-        Topics that this broker only follows are included, and replication counts as activity, so that all brokers with
-        a replica keep a series for the same topics.
+        Only the most active topics get a time series, and all brokers with a replica should choose the same ones. So
+        the result includes topics that this broker only follows, and replication traffic counts as activity.
         """
         topics_stats = self._replicas.topics_stats
         counts: dict[TopicStats, tuple[int, ...]] = {}

@@ -30,8 +30,10 @@ from broker.sharing.runs import ACQUIRED, ARCHIVING, AVAILABLE, Run, Runs
 from broker.sharing.settings import ShareSettings
 
 RUNS_MAX: Final = 10_000
-"""The most offset ranges that a share partition tracks if its group uses a redelivery backoff or a delivery delay. It
-bounds the memory and the stored state, which the limit on record locks does not do in such a group.
+"""The most runs (offset ranges with one delivery state) that a share partition tracks.
+
+It applies to groups with a redelivery backoff or a delivery delay. In other groups, the limit on record locks already
+bounds the memory and the stored state.
 """
 _BATCH: Final = attrgetter("batch")
 _THROTTLED_COUNT_MIN: Final = 2

@@ -211,9 +211,9 @@ class InFlightRecords:
 
 
 def largest_timeout(expired: Iterable[Run], now_ms: int) -> LockTimeout:
-    """Describes a lock timeout for diagnostics.
+    """Returns a description of a lock timeout, for diagnostics. `expired` are the records whose locks have expired.
 
-    If several fetches had acquired the `expired` records, it describes the fetch that acquired the most.
+    If these records were acquired by different fetches, only the fetch with the most expired records is described.
     """
     counts: Counter[tuple[str, int, int]] = Counter()
     for run in expired:

@@ -48,9 +48,7 @@ class Run(msgspec.Struct, gc=False, eq=False):
     state: RecordState
     delivery_count: int
     batch: range
-    """The offset range with which this run's records were first delivered together. That range is also redelivered
-    together.
-    """
+    """The offsets that were first delivered together with this run's records. They are also redelivered together."""
     member_id: str = ""
     acquired_ms: int = 0
     lock_end_s: float = 0.0

@@ -26,9 +26,10 @@ class ShareSettings(NamedTuple):
     """The name of the group's dead letter topic; empty if it has none."""
     copies_records: bool = False
     is_strict: bool | None = None
-    """Whether members get at most `max_records` records per fetch, instead of whole batches. None means automatic: a
-    partition starts with whole batches, and switches to the strict limit when a lock expires after a member got more
-    records than it asked for.
+    """Whether a fetch gets at most `max_records` records, even if that splits a batch. If False, it gets whole batches.
+
+    None means automatic. A partition then starts with whole batches. It switches to the strict limit when a member gets
+    more records than it asked for, and their lock expires.
     """
     backoff_ms: int = 0
     backoff_max_ms: int = 300_000

@@ -31,9 +31,8 @@ class FetchLimits(NamedTuple):
     min_bytes: int
     max_wait_ms: int
     is_one_partition: bool = False
-    """Whether the fetch stops at the first partition that has records. As in Kafka, this is set if the fetch has to
-    load the state of share partitions first.
-    """
+    """Whether the fetch returns records from only one partition, the first that has any. As in Kafka, this is set if
+    the fetch must first load the state of share partitions."""
 
 
 class ShareFetch(Deferred[None]):

@@ -65,9 +65,10 @@ VERIFY_INTERVAL_S: Final = 5.0
 reset. The check is needed only while members fetch but nothing is written to the coordinator.
 """
 IDLE_START_STORE_S: Final = 10.0
-"""How long a new group waits for its first record before the leader stores the group's start offset anyway. Kafka
-stores no start offset until the first record arrives. If the leader changes before then, a group on Kafka skips all
-records written between that change and its next fetch.
+"""How long the leader waits for a new group's first record before it stores the group's start offset anyway.
+
+Kafka waits indefinitely, which can skip records. If the leader changes before an offset is stored, the new leader
+starts the group at the log end as of the group's next fetch. Records written before that fetch are never delivered.
 """
 START_STORE_RETRY_S: Final = 1.0
 _TICK_S: Final = 0.001
@@ -270,11 +271,12 @@ class SharePartition:
             self.close(_error_for_member(result))
 
     def verify_state(self, *, is_urgent: bool) -> None:
-        """Closes the share partition if a seek, or the deletion of the group, has replaced its stored state.
+        """Closes the share partition if its state at the share coordinator has been replaced, by an offset reset or by
+        the deletion of the group.
 
-        The check is needed because the coordinator does not notify the leader of such changes, and a dead member's open
-        connection can keep the share partition loaded. With `is_urgent`, nothing is delivered until the coordinator has
-        responded.
+        The coordinator does not notify the leader of such changes. They happen while the group has no members, but the
+        open connection of a dead member can keep the share partition loaded. With `is_urgent`, nothing is delivered
+        until the coordinator has responded.
         """
         if self._records is None or not (is_urgent or self._context.clock.monotonic() >= self._verify_due_s):
             return

@@ -100,10 +100,10 @@ def _end_of(stored: StateResult) -> int:
 
 
 def _repair_calls(stored: StateResult, leader_epoch: int, end_offset: int) -> list[Call]:
-    """Returns the calls that cut the stored state back to `end_offset`.
+    """Returns the two share coordinator calls that remove all offsets from `end_offset` on from the stored state.
 
-    There are two, because only `Initialize` can lower the start offset, and a `Write` must then restore the remaining
-    state. If that write is lost, records are delivered twice.
+    The first is `Initialize`, the only call that can lower the start offset. It also clears the state, so a `Write`
+    then restores the part below `end_offset`. If that write is lost, some records are delivered twice.
     """
     start_offset = min(stored.start_offset, end_offset)
     kept: list[StateBatch] = [

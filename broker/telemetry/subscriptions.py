@@ -126,7 +126,9 @@ class Subscriptions:
         return instance_id, instance.wanted
 
     def forget(self, instance_id: Uuid) -> None:
-        """Removes a client instance that `ask` has just created, if its id will not be sent to the client after all."""
+        """Removes a client instance that `ask` has just created. Use it if the response will not give the client its
+        instance id after all.
+        """
         self._instances.pop(instance_id, None)
 
     def push(self, instance_id: Uuid, push: PushRequest, attributes: Mapping[str, str]) -> ClientInstance:

@@ -31,9 +31,8 @@ _TEMPORARY_NAME: Final = ".remote-block-{node_id}.tmp"
 _FREE_SPACE_SHARE: Final = 4
 """The divisor that limits the cache to a quarter of the disk space that the logs leave free."""
 _HELD_SHARE: Final = 0.5
-"""The fraction of the cache that remote reads may reserve, from their start until a fetch takes their result. The rest
-is for blocks that consumers are still reading.
-"""
+"""The fraction of the cache that remote reads may reserve. A read keeps its reservation until a fetch has taken its
+result. The rest of the cache is for blocks that consumers are still reading."""
 PASSED_BLOCKS: Final = 8
 """How many blocks stay cached after a consumer has read past them, for other consumers close behind."""
 

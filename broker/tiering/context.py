@@ -36,9 +36,10 @@ class Guards(Protocol):
         """
 
     def earliest_ms(self) -> int:
-        """Returns the earliest timestamp that a DELETE_STARTED event may have.
+        """Returns the lowest timestamp that this broker may write into a DELETE_STARTED event.
 
-        Without this bound, a clock that runs behind would shorten the waiting period that `may_delete` enforces.
+        `may_delete` enforces a waiting period that starts at that timestamp. If this broker's clock is behind, its own
+        time would make the period end too early.
         """
 
     def damaged_segments(self) -> Iterable[Uuid]:
@@ -88,11 +89,11 @@ class TieringContext:
         return self.layers().effective
 
     def limit_to_difference(self, replica: Replica, end_offset: int) -> int:
-        """Returns `end_offset`, lowered to the first offset at which the partition's replicas may have different
-        records.
+        """Returns `end_offset`, or the first offset at which the partition's replicas may have different records if
+        that is lower.
 
-        The store can hold only one version of those records. So they are neither copied nor deleted by local retention
-        until the operator has chosen which replica to keep.
+        Tiering must stop at that offset, because the object store can hold only one version of the records. Until the
+        operator has chosen a replica, later records are neither copied nor deleted by local retention.
         """
         offset = self.replicas.find_difference(replica.topic_partition, replica.topic_id)
         return end_offset if offset is None else min(offset, end_offset)

@@ -25,11 +25,12 @@ LOAD_POLL_S: Final = 0.2
 
 
 def find_readable_end(segment: RemoteSegment, lineage: Lineage) -> int:
-    """Returns the offset up to which a remote segment's records could be used instead of the local log's, by a consumer
-    or a restore.
+    """Returns the offset up to which a consumer or a restore could read records from this remote segment instead of
+    from the local log. `lineage` has the local log's leader epochs.
 
-    Consumers get only the records whose leader epochs match the local log. But a restore prefers the segment with the
-    highest epoch. So if the segment has a later epoch than the local log, all of it counts.
+    Consumers read the segment only as far as its leader epochs match those of the local log. A restore, however,
+    prefers the segment with the highest epoch. So if the segment has a later epoch than the local log, the whole
+    segment could be read.
     """
     last_offset = min(segment.end_offset, lineage.end_offset - 1)
     epoch = lineage.epoch_at(last_offset)

@@ -55,7 +55,11 @@ def uncopied_segments(log: Log) -> Sequence[Segment]:
 
 
 def is_copy_due(segments: Sequence[Segment], config: LogConfig, now_ms: int) -> bool:
-    """Whether the first of the segments has reached remote.copy.lag.ms or .bytes. This may read its time index."""
+    """Whether the first of `segments` should be copied to remote storage now.
+
+    It is due once it is older than remote.copy.lag.ms, or once the segments after it add up to remote.copy.lag.bytes.
+    This may read the segment's time index.
+    """
     if config.copy_lag_ms == 0 or config.copy_lag_bytes == 0:
         return True
     # A timestamp far in the future would otherwise hold back all later segments.
@@ -110,8 +114,8 @@ class SegmentCopier:
         return CopyLag(len(closed), sum(each.size for each in closed))
 
     def stalled_s(self, replica: Replica) -> float:
-        """Returns for how many seconds the partition has had a segment due for copying, without any copy finishing. The
-        reason does not matter.
+        """Returns how many seconds the partition has been waiting for a segment copy, whatever the reason. The time
+        starts when a segment becomes due, and is reset whenever a copy finishes.
         """
         now_s = self._context.clock.monotonic()
         return now_s - self._waiting_since_s.get(replica, now_s)

@@ -73,10 +73,11 @@ class SegmentDeleter:
         """The topics whose tiering this broker has seen being turned off."""
 
     def on_configs(self, before: MetadataImage, after: MetadataImage, changed: Iterable[ConfigResource]) -> None:
-        """Remembers the topics whose tiering this configuration change turns off.
+        """Remembers the topics whose tiering this configuration change turns off, so that their remote segments can be
+        deleted.
 
-        The controller allows that only with `remote.log.delete.on.disable`, but the user may remove that setting again
-        before the objects are gone.
+        The controller accepts such a change only together with `remote.log.delete.on.disable`. That setting cannot
+        simply be read later, because the user may remove it before all objects are deleted.
         """
         layers = self._context.layers()
         for resource in changed:
@@ -91,8 +92,8 @@ class SegmentDeleter:
                 self._disabled.add(new.id)
 
     def report(self) -> None:
-        """Reports the topics that are no longer tiered, but keep their remote segments because nothing confirms that
-        they may be deleted.
+        """Reports the topics that are not tiered but still have remote segments, and whose segments are kept because no
+        setting confirms that they may be deleted.
         """
         context, details = self._context, {}
         self._disabled.intersection_update(context.image().topics.by_id)
@@ -167,10 +168,11 @@ class SegmentDeleter:
         )
 
     async def _expire_held(self, replica: Replica, start_offset: int, now_ms: int) -> int:
-        """Applies retention to the local segments that are held back from tiering because the replicas have different
+        """Applies retention to the local segments that cannot be tiered because the partition's replicas have different
         records. Returns the new log start offset.
 
-        Normally a segment can expire only after it has been copied, which would never happen to these.
+        Normally a segment of a tiered log expires only after it has been copied to remote storage. These segments are
+        not being copied, so they would never expire.
         """
         log, segments = replica.log, uncopied_segments(replica.log)
         has_difference = self._context.replicas.has_difference(replica.topic_partition, replica.topic_id)
@@ -191,8 +193,8 @@ class SegmentDeleter:
     async def _abandoned(self, key: PartitionKey, replica: Replica | None) -> list[RemoteSegment]:
         """Returns the next remote segments to delete for a topic that is deleted or no longer tiered.
 
-        A topic may only seem deleted, because this broker's cluster metadata is older than the topic's segments. So the
-        segments are listed first, and the topic is checked again after the cluster metadata has caught up.
+        A topic also looks deleted if it is so new that this broker's cluster metadata does not have it yet. So this
+        method lists the segments, waits for the cluster metadata to catch up, and then checks the topic again.
         """
         state = self._metadata.state.partition(*key)
         segments = _first_batch(chain(state.finished, state.copying.values()))

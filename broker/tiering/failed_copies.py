@@ -12,9 +12,8 @@ from typing import Final
 from storage.remote.segment_metadata import RemoteSegment
 
 ATTEMPTS_MAX: Final = 20
-"""The number of failed uploads of one segment after which their segment ids are reused. With the default intervals, the
-oldest upload can no longer complete by then.
-"""
+"""After this many failed uploads of one segment, new attempts reuse the remote segment ids of the old attempts. With
+the default intervals, the oldest attempt can no longer complete by then, so its id is safe to reuse."""
 
 
 class FailedCopies:

@@ -33,15 +33,12 @@ PAUSE_MIN_S: Final = 2.5
 PAUSE_MAX_S: Final = 900.0
 """The upper limit for a consumer's estimated pause between fetches. `PAUSE_MIN_S` is the lower limit."""
 TAKEN_EXPIRY_S: Final = 1.0
-"""How long a result is kept after a fetch has used it.
-
-The same fetch may need it again, because a fetch rereads all its partitions after one of them has waited for the disk.
-"""
+"""How long the result of a remote read is kept after a fetch has used it. The same fetch may need it again: if one of
+its partitions has to wait for the disk, the fetch then rereads all of them."""
 SWEEP_S: Final = 1.0
 KNOWN_MAX: Final = 20_000
-"""The most remote reads that may wait to start. The same limit applies separately to finished reads that no fetch has
-used, and to the dropped reads that are still remembered.
-"""
+"""The size limit for each of three collections of remote reads: those that wait to start, those that have finished but
+were not used by a fetch yet, and those that were dropped but are still remembered."""
 BLOCKS_PER_READ: Final = 2
 """The cache blocks reserved for a running read. A read must hold its first batch, which may cross a block boundary."""
 BATCHED_ABOVE: Final = 32

@@ -83,8 +83,8 @@ class FollowerStarts:
 
 
 class _Leader:
-    """Sends the requests about one partition that a follower needs to ask its leader before it can start after the
-    remote segments.
+    """A follower's requests to the leader of one partition. The follower uses them to find out where it can continue
+    after the remote segments.
     """
 
     def __init__(

@@ -96,7 +96,9 @@ class LocalRetention:
         return deleted > 0 and failure is None and checked_end < due_end
 
     async def _due_end(self, replica: Replica) -> int:
-        """Returns the offset up to which local retention would delete, if all recorded copies were good."""
+        """Returns the offset up to which local retention wants to delete segments. It trusts the metadata about their
+        remote copies, which the caller must still verify.
+        """
         log = replica.log
         copied_end = self._metadata.segments_of(replica).copied_end(
             max(log.local_start_offset, log.log_start_offset), lineage_of(log), log.log_end_offset

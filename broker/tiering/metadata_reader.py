@@ -64,8 +64,10 @@ class Cursor:
 
 
 class _Leader(Protocol):
-    """Reads `__remote_log_metadata` from one leader. Both methods leave out partitions without a result, and return an
-    error code for those that fail.
+    """Reads partitions of `__remote_log_metadata` from the broker that leads them.
+
+    Both methods return a dict with a result or an error code for each partition's cursor. A partition that has neither
+    is left out.
     """
 
     async def offsets(self, cursors: Sequence[Cursor], timestamp: int) -> dict[Cursor, int | ErrorCode]: ...

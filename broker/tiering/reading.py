@@ -73,8 +73,10 @@ class RemoteLogReader:
         """The latest failed remote read of each partition, oldest first."""
 
     def recent_error(self, name: TopicPartition) -> str:
-        """Returns the partition's remote read error of the last minute. Empty if there is none, or the same read has
-        succeeded since.
+        """Returns the error of the partition's latest failed remote read.
+
+        The result is empty if no read has failed within the last minute, or if the failed read has since been repeated
+        successfully.
         """
         self._expire_failures()
         return self._failures[name].error if name in self._failures else ""
@@ -169,9 +171,10 @@ class RemoteLogReader:
 
     @contextmanager
     def _skipping_replaced(self, replica: Replica, segment: RemoteSegment, damaged: set[Uuid]) -> Iterator[None]:
-        """A context manager that suppresses DamagedCopyError if other remote segments have all records of `segment`.
+        """A context manager for reading `segment` that suppresses DamagedCopyError if the segment has a replacement,
+        that is, if other remote segments have all its records.
 
-        The id of a damaged segment is added to `damaged`.
+        In either case, the id of a damaged segment is added to `damaged`.
         """
         try:
             yield

@@ -34,15 +34,17 @@ class RemoteParts:
         self._inspections: dict[Replica, _Inspection] = {}
 
     def unreferenced(self, replica: Replica) -> Sequence[RemoteSegment]:
-        """Returns the remote segments whose records were not part of the log at its last inspection, as after an
-        unclean election.
+        """Returns the remote segments that hold records which are not part of the replica's log. An unclean election
+        can leave such segments. The result is from the log's last inspection.
         """
         found = self._inspections.get(replica)
         return () if found is None else found.unreferenced
 
     def on_change_by_other_broker(self, replica: Replica) -> None:
-        """Makes the next round inspect a leader's log again, because a deposed leader may have finished copying records
-        that this log lacks.
+        """Notes that another broker has changed the partition's remote segments. If this replica is the leader, its log
+        is compared with the remote segments again in the next round.
+
+        The other broker may be a former leader that has finished uploading records which this log lacks.
         """
         if replica.state.is_leader and (found := self._inspections.get(replica)) is not None:
             self._inspections[replica] = found._replace(inputs=())

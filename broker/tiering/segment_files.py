@@ -38,8 +38,10 @@ class SegmentFiles(NamedTuple):
 
 
 class KnownProducers(NamedTuple):
-    """The producer snapshot at an offset, kept from the previous copy. Without it, rebuilding many missing snapshots in
-    a row would take quadratic time.
+    """The producer snapshot at `offset`, kept from the copy of the previous segment.
+
+    If the next segment's snapshot is missing, it is rebuilt from this one. Otherwise a series of segments without
+    snapshots would each be rebuilt from the same old snapshot, which takes quadratic time.
     """
 
     offset: int

@@ -74,12 +74,14 @@ class SegmentReader:
         return SegmentReader(self._segment, self._blocks, OffsetIndex(self._segment.start_offset), self._executor)
 
     async def read(self, offset: int, max_bytes: int, end_offset: int) -> RemoteSlice | None:
-        """Returns the batch that has `offset`, or else the next one, and further batches within `max_bytes`.
+        """Reads whole batches, starting with the one that contains `offset`, or else the next one. Returns None if the
+        segment ends before `offset`.
 
-        Only the first batch is waited for; the others are included if they are cached. All batches end below
-        `end_offset`, so the slice may be empty. Returns None if the segment ends before `offset`. Batches without
-        records are skipped at the start, because clients such as KafkaJS do not advance if a response has only empty
-        batches.
+        It waits only for the first batch to be downloaded. Further batches are included if they are cached and fit into
+        `max_bytes`. Only batches that end below `end_offset` are returned, so the slice may be empty.
+
+        Leading batches without records are skipped, because clients such as KafkaJS do not advance if a response has
+        only empty batches.
         """
         # A read that finds nothing cached may be a single lookup, so only the next one downloads ahead.
         is_sequential = self._blocks.cached(self._index.lookup(offset) // self._blocks.block_bytes) is not None
@@ -161,10 +163,11 @@ class SegmentReader:
         return None
 
     async def _skip(self, batch: _Batch, limit: int, offset: int, timestamp: int = 2**63) -> int:
-        """Skips many small batches with one read, as a fast path for searches between two index entries.
+        """Returns the file position at which a search should continue after `batch`. This is a fast path that skips
+        many small batches with one read.
 
-        Returns the position at which the search continues, which is the end of `batch` or the start of a later batch.
-        It never skips a batch that reaches `offset` or `timestamp`, or that extends beyond the position `limit`.
+        The search is for `offset` or `timestamp`, so a batch that reaches either is never skipped. Nor is a batch that
+        extends beyond the file position `limit`. If nothing can be skipped, the result is the end of `batch`.
         """
         block_bytes = self._blocks.block_bytes
         end = min(batch.end + _SKIP_BYTES, batch.position - batch.position % block_bytes + block_bytes, limit)
@@ -204,9 +207,10 @@ class SegmentReader:
         return limit
 
     async def _end_of_batches(self, first: _Batch, limit: int, end_offset: int) -> tuple[int, int]:
-        """Finds the last batch, from `first` on, that ends by the file position `limit` and below `end_offset`.
+        """Finds how far a read that starts with the batch `first` can go. It may include only whole batches that end by
+        the file position `limit` and have offsets below `end_offset`.
 
-        Returns the position where that batch ends, and an offset that is higher than all offsets up to there.
+        Returns the file position after the last such batch, and an offset that is above all offsets in the read.
         """
         positions = self._index.positions
         # The scan starts at the last index entry within both limits.

@@ -79,9 +79,8 @@ class RemoteStorageManager:
         self.last_error: str | None = None
         """Why the latest check of the store failed."""
         self.is_usable = True
-        """Whether the last check of the store could write and read. If not, a copy would only add a failed attempt to
-        the metadata.
-        """
+        """Whether the last health check could write to the store and read from it. If False, no copy is started,
+        because it would only add a failed attempt to the metadata."""
         self.on_usable: Callable[[], None] = lambda: None
         self.on_missing_object: Callable[[], None] = lambda: None
         self._client = client
@@ -174,7 +173,9 @@ class RemoteStorageManager:
             return await reader.without_index().read(offset, max_bytes, end_offset)
 
     async def prefetch(self, segment: RemoteSegment) -> None:
-        """Downloads the start of a segment that a consumer will read next. A failure is left to that read."""
+        """Downloads the start of a segment that a consumer will read next. Errors are ignored, because the consumer's
+        own read will report them.
+        """
         with suppress(StoreError, ApiError):
             await self.read(segment, segment.start_offset, 0, segment.end_offset + 1)
 

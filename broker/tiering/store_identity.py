@@ -72,10 +72,11 @@ class StoreIdentity:
 
     @property
     def may_be_right(self) -> bool:
-        """Whether the object store may be this cluster's, so that uploads and deletions may be tried.
+        """Whether uploads and deletions may be tried, because the object store may be this cluster's.
 
-        It is False after a mismatch. It is also False while a broker that knows no store id yet is still loading the
-        remote log metadata, which it needs for the check. That wait does not count as a failed upload.
+        It is False once the store has turned out to be a different one. It is also False while the store cannot be
+        checked yet: the broker remembers no store id, and is still loading the remote log metadata. That delay does not
+        count as a failed upload.
         """
         return not self.problem and (bool(self._known.store.id) or self._metadata.is_complete or not self._is_in_doubt)
 

@@ -92,8 +92,8 @@ def store_settings(config: NodeConfig) -> StoreSettings:
 def _block_bytes(cache_bytes: int) -> int:
     """Returns the block size for a cache of `cache_bytes` bytes.
 
-    A small cache gets smaller blocks. But a size so small that it disables caching gets the largest blocks, because
-    each block costs a request to the store.
+    A smaller cache gets smaller blocks. The exception is a cache that is too small to be of any use. It gets the
+    largest blocks, because each block costs one request to the store.
     """
     return _BLOCK_BYTES_MAX if cache_bytes < _CACHE_BYTES_MIN else min(_BLOCK_BYTES_MAX, cache_bytes // _BLOCKS_MIN)
 

@@ -133,8 +133,10 @@ def without_ids(text: str) -> str:
 
 
 def _count_descriptors() -> int:
-    """Returns the number of open file descriptors. From Linux 6.2 on, that is the size of /dev/fd, which avoids a
-    listing that would block the event loop for milliseconds.
+    """Returns the number of open file descriptors.
+
+    From Linux 6.2 on, `stat` reports that number as the size of /dev/fd. This avoids listing the directory, which would
+    block the event loop for milliseconds.
     """
     return (sys.platform == "linux" and os.stat("/dev/fd").st_size) or len(os.listdir("/dev/fd"))
 
@@ -196,8 +198,8 @@ def _lock_timeout(view: PartitionView, now_ms: int) -> dict[str, int] | None:
 def _run(run: RunView, now_ms: int) -> dict[str, int]:
     """Returns the JSON for one offset range of a share partition's records.
 
-    A member appears only as the CRC-32 of its id. So only a user who may describe the group, and so knows the member
-    ids, can tell which member it is.
+    The member that holds the records appears only as the CRC-32 of its id. To identify that member, a reader must
+    already know the member ids, which requires the permission to describe the group.
     """
     found = {"first": run.first_offset, "last": run.last_offset, "deliveries": run.delivery_count}
     if run.state == "acquired":

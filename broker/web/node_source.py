@@ -83,10 +83,11 @@ class NodeSource:
         }
 
     async def directories(self, brokers: Set[int]) -> Mapping[int, Sequence[Directory]]:
-        """Asks the brokers for the state of their log directories. A broker that does not respond is left out.
+        """Asks the brokers for the state of their log directories, and returns it by broker id. A broker that does not
+        respond is left out.
 
-        The brokers that are about to stop are not asked, because their disks do not matter. If only dedicated
-        controllers are about to stop, no broker is asked, so that a controller needs no credentials for the brokers.
+        Brokers that are about to stop are not asked, because their disks do not matter. If only dedicated controllers
+        are about to stop, no broker is asked at all. A controller thus needs no credentials for the brokers.
         """
         registered = self._image.cluster.brokers
         is_relevant = self._config.is_broker or not self._stopping.isdisjoint(registered)

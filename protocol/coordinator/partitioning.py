@@ -47,7 +47,7 @@ def partition_for(key: str, partitions: int) -> int:
 def table_position(key: str) -> int:
     """Returns a sort key that orders ids as Kafka's coordinators iterate over them (TimelineHashMap).
 
-    Kafka's hash map takes an id's slot from the highest bits of the returned number, so the order of slots is the same
-    at every map size. For ids in the same slot, Kafka's order may differ from this one.
+    Kafka's hash map computes this same number, and uses its highest bits as the id's slot. Sorting by it therefore
+    gives Kafka's order at any map size. Only ids that share a slot may come in a different order.
     """
     return java_string_hash(key) * _FIBONACCI % 2**64

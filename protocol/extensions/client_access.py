@@ -33,10 +33,8 @@ class RegistryStatus(msgspec.Struct, frozen=True):
     port: int
     has_tls: bool = True
     is_customized: bool = False
-    """Whether the operator has changed how the schema registry is reached.
-
-    That is so if it has another certificate or network interface than its node, or requires client certificates.
-    """
+    """Whether the schema registry has its own connection settings: a different certificate or network interface than
+    its node, or a requirement for client certificates."""
     is_running: bool = False
     is_failing: bool = False
     """Whether the schema registry failed its last health check, or its last process failed."""

@@ -57,8 +57,8 @@ class Stall(msgspec.Struct, frozen=True):
     def measure_wait_s(self, now_ms: int) -> float:
         """Returns how long the record has waited by `now_ms`.
 
-        The result is never below `waited_s`. Otherwise a clock that is behind, on another machine or after a reboot,
-        would make the problem seem resolved.
+        The result is at least `waited_s`, even if `now_ms` is earlier than `found_ms`. That can happen on another
+        machine or after a reboot, and a clock that is behind must not make the stall look resolved.
         """
         return self.waited_s + max(0, now_ms - self.found_ms) / 1000
 

@@ -13,10 +13,8 @@ from __future__ import annotations
 from typing import Final
 
 HISTORY_OFFSETS: Final = 1 << 40
-"""The size of the offset range that the metadata log gets after each `barnabas keep-history`.
-
-It leaves room for a thousand restores.
-"""
+"""The size of one range of metadata offsets. Each `barnabas keep-history` moves the metadata log to a new range. One
+range is large enough for a thousand restores from backup."""
 _RANGES_PER_CHOICE: Final = 16
 
 
@@ -31,7 +29,8 @@ def count_choices(offset: int) -> int:
 def compute_next_start(end_offset: int, node_rank: int) -> int:
     """Returns the offset at which a metadata log continues after `barnabas keep-history` has chosen it.
 
-    If the command is run on two nodes, so that each keeps its own log, `node_rank` gives them different offset ranges.
+    The operator might run the command on two nodes, so that each keeps its own log. The two nodes have different values
+    of `node_rank`, so their logs continue in different offset ranges, and can be told apart.
     """
     number = (count_choices(end_offset) + 1) * _RANGES_PER_CHOICE + node_rank % _RANGES_PER_CHOICE
     return number * HISTORY_OFFSETS + end_offset % HISTORY_OFFSETS

@@ -1,12 +1,11 @@
 """Hides newer values of `RefusalKind` and `BacklogKind` from old clients that cannot decode them.
 
-Release 0.5 rejects a broker's whole report if one row has a kind that it does not know, and then skips the remaining
-brokers. Later releases decode each row separately, and treat a backlog of an unknown kind as a problem. They announce
-this in their requests: with ALL_KINDS_KEY among the keys of DescribeConfigs, and with `LagQuery.reads_all_kinds` in
-ListGroups.
+Release 0.5 rejects a broker's whole report if one row has an unknown kind, and then skips the remaining brokers. Later
+releases decode each row separately, and treat a backlog of an unknown kind as a problem.
 
-A client that does not announce it gets only the kinds listed in this module. So a new `RefusalKind` or `BacklogKind`
-needs no change here.
+A client of a later release announces that it accepts unknown kinds. In DescribeConfigs it adds ALL_KINDS_KEY to the
+requested keys, and in ListGroups it sets `LagQuery.reads_all_kinds`. All other clients get only the kinds listed in
+this module. So a new `RefusalKind` or `BacklogKind` needs no change here.
 """
 
 from __future__ import annotations

@@ -51,19 +51,18 @@ class LogReport(msgspec.Struct, frozen=True, array_like=True, gc=False):
     epochs: tuple[tuple[int, int], ...] = ()
     """The log's last leader epochs with their start offsets, oldest first."""
     suspect_end: int = UNKNOWN
-    """The probable true end of the log, if the offsets or epochs in its unsynced part look damaged.
+    """An estimate of the log's true end offset, if offsets or epochs in its unsynced part look damaged. Otherwise
+    UNKNOWN.
 
-    It is the log end offset minus the offset gap before the last batch. The value is UNKNOWN if nothing looks damaged.
+    Damage can make the offsets jump ahead. So the estimate is the log end offset minus the gap in the offsets before
+    the last batch.
     """
 
 
 class LogReports(msgspec.Struct, frozen=True, array_like=True):
     time_ms: int
-    """The broker's wall-clock time.
-
-    It is raised, if necessary, to the time of the last record in the broker's coordinator logs, in case the clock was
-    reset.
-    """
+    """The broker's wall-clock time. In case the clock was set back, it is never earlier than the last record in the
+    broker's coordinator logs."""
     logs: list[LogReport]
 
 
@@ -82,20 +81,19 @@ class Candidate(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class PendingElection(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The replicas that a partition's next leader election must consider, stored in the partition's metadata record.
+    """The replicas that a partition's next leader election must consider. It is stored in the partition's metadata
+    record.
 
-    The controller keeps this information for as long as the partition acknowledges no writes. Any PartitionChangeRecord
-    that lacks it clears it, such as one written by Apache Kafka.
+    The controller keeps it for as long as the partition acknowledges no writes. Any PartitionChangeRecord without this
+    field clears it, such as one written by Apache Kafka.
     """
 
     last_isr: tuple[int, ...] = ()
     """The ISR when the partition lost its leader, with that leader first."""
     candidates: tuple[Candidate, ...] = ()
     is_chosen: bool = False
-    """Whether the operator has chosen the candidate replica with `barnabas keep-history`.
-
-    If so, the other replicas are empty.
-    """
+    """Whether the operator has chosen the replica to elect, with `barnabas keep-history`. The other replicas are then
+    empty."""
 
 
 class Loss(msgspec.Struct, frozen=True, array_like=True, gc=False):

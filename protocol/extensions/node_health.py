@@ -43,10 +43,11 @@ class DiskHealth(msgspec.Struct, frozen=True, omit_defaults=True):
     """The duration of the longest sync that ended in the last few seconds."""
 
     def is_hung(self, after_ms: int = FAULT_AFTER_MS) -> bool:
-        """Whether the disk has hung for at least `after_ms`.
+        """Whether the disk counts as hung.
 
-        If other syncs are still finishing, an unfinished one must be several times older than `after_ms` to count. That
-        sync may just be slow, for example because it has a gigabyte to write.
+        It does if a write or sync is pending, and no sync has finished for `after_ms`. If other syncs are still
+        finishing, the pending one must be several times older than `after_ms`. It may just be slow, for example because
+        it has a gigabyte to write.
         """
         return self.stalled_ms >= after_ms or self.pending_ms >= _BUSY_DISK_FACTOR * after_ms
 
@@ -101,9 +102,11 @@ class HealthStatus(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def find_listeners_lost_by_all(reports: Iterable[HealthReport]) -> set[str]:
-    """Returns the names of the client listeners that were probed on several nodes and are unreachable on all of them.
+    """Returns the names of the client listeners that are unreachable on every node where they were probed. Listeners
+    that were probed on only one node are left out.
 
-    A firewall that admits only applications has this effect, so such a listener does not show that any node is faulty.
+    The likely cause is a firewall that admits only applications. So such a listener does not show that any node is
+    faulty.
     """
     probes = [each for report in reports for each in report.listeners if each.role == ListenerRole.CLIENTS]
     nodes: dict[str, set[int]] = {}

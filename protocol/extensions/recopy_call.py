@@ -34,7 +34,7 @@ class RecopyLog(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     is_chosen: bool = False
     """Whether the operator has chosen to keep the current leader's records.
 
-    The flag may be sent to any broker. If the leader receives it and `starts` is also set, the leader compares its log
+    Any broker may be sent this flag. On the leader, together with `starts`, it also makes the leader compare its log
     with the segments in tiered storage.
     """
     discards: bool = False

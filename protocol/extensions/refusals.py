@@ -47,8 +47,8 @@ class RefusalKey(msgspec.Struct, frozen=True, omit_defaults=True):
     resource: ResourceType = ResourceType.TOPIC
     """The type of the resource that `name` refers to.
 
-    For the refusal kind EXPIRED, the value GROUP has a special meaning: the group's committed offsets for the topic
-    have expired, and not the topic's records.
+    The kind EXPIRED is a special case, because `name` is then always a topic. TOPIC means that the topic's records have
+    expired. GROUP means that the group's committed offsets for that topic have expired.
     """
     operation: Operation = Operation.ANY
     is_optional: bool = False

@@ -39,7 +39,5 @@ class ReplicaDifference(msgspec.Struct, frozen=True, kw_only=True):
     """
     found_ms: int = 0
     compared_offset: int | None = None
-    """Set only after the difference at `offset` was resolved: how far the rest of the log has been compared since.
-
-    `offset` and `sides` then still describe the resolved difference.
-    """
+    """None while the records at `offset` still differ. Once they match, the broker compares the rest of the log, and
+    this is the offset that it has reached. `offset` and `sides` then still describe the old difference."""

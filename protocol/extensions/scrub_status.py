@@ -39,10 +39,11 @@ class ScrubStatus(msgspec.Struct, frozen=True, kw_only=True):
     recent_repairs: int = 0
     """The number of repairs in the last day."""
     holes: int = 0
-    """The number of holes (ranges of lost offsets) in the logs, plus `differences`.
+    """The number of holes (ranges of lost offsets) in the logs, plus the number of partitions whose replicas differ
+    (`differences`).
 
-    `differences` is included because the scrub command of release 0.5 reads only this field. It would otherwise report
-    a broker with differing replicas as healthy.
+    The two are added because the scrub command of release 0.5 reads only this field. It would otherwise report a broker
+    with differing replicas as healthy.
     """
     unchecked: int = 0
     """The number of replicas that the scrub pass could not read."""

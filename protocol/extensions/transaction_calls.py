@@ -40,14 +40,16 @@ class OpenTransaction(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Commit(msgspec.Struct, frozen=True, array_like=True):
-    """Identifies the open transactions, in all partitions, that the last commit of a transactional id applies to."""
+    """Records which transactions the last commit of a transactional id has committed.
+
+    After a loss of records, a partition may find a transaction open again. `covers` then tells whether that transaction
+    belongs to this commit.
+    """
 
     producer_id: int
     own_epoch: int | None
-    """The transaction's producer epoch, if no other transaction has the same epoch.
-
-    That is so from transaction version 2 on. None for older clients, which reuse their epoch.
-    """
+    """The producer epoch of the committed transaction, if that epoch identifies it. From transaction version 2 on, each
+    transaction has its own epoch. None for older clients, which use one epoch for many transactions."""
     starts: tuple[OpenTransaction, ...] = ()
 
     def covers(self, found: OpenTransaction) -> bool:
@@ -71,10 +73,10 @@ class FindOutcomes(msgspec.Struct, frozen=True, array_like=True):
     shards: list[tuple[int, int]]
     """Partitions of `__transaction_state`, with their leader epochs."""
     transactions: list[tuple[OpenTransaction, int | None]]
-    """The open transactions to decide, each paired with a leader epoch or None.
+    """The open transactions to decide, as (transaction, loss epoch).
 
-    The epoch is set if the transaction was already open when its partition last lost records. It is the leader epoch of
-    that loss.
+    The loss epoch is the leader epoch in which the transaction's partition last lost records. It is None unless the
+    transaction was already open at that time.
     """
 
 
@@ -87,7 +89,8 @@ class Outcome(IntEnum):
     ABORT_AND_FENCE = 0
     """Abort the transaction, and bump the producer epoch to fence the producer.
 
-    This is the default decision, unless the coordinator knows a producer that may still use the producer id.
+    This is the default outcome. A coordinator chooses another only if it knows a producer that may still be using the
+    producer id.
     """
     RETRY = 1
     CONTINUE = 2

@@ -90,10 +90,8 @@ class Pattern:
         self._begin = frozenset({start, self._at_start})
         self._known: _Steps = {}
         self._known_before: _Steps = {}
-        """The older half of the transition cache.
-
-        When `_known` is full, it replaces this one. An entry that is used again moves back to `_known`.
-        """
+        """The older half of the cache of NFA transitions. When the newer half, `_known`, is full, it becomes the older
+        half, and the previous older half is dropped. An old entry that is used again is copied to `_known`."""
         self._is_final: dict[frozenset[int], bool] = {}
 
     def fullmatch(self, text: str) -> bool:

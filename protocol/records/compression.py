@@ -395,10 +395,11 @@ def _decompress_zstd_frame(frame: memoryview, size_max: int, limited: bool, max_
 
 
 def _zstd_frame(view: memoryview, start: int, blocks_left: int, room: int) -> tuple[int, int, int]:
-    """Measures the zstd frame at `start` by reading its block headers, without decompressing it.
+    """Measures the zstd frame at `start` by reading its block headers, without decompressing it. Returns (end position,
+    maximum decompressed size, remaining `blocks_left`). The size is -1 for a skippable frame.
 
-    `blocks_left` limits how many more blocks are accepted. Returns the frame's end position, its maximum decompressed
-    size (-1 for a skippable frame), and the new value of `blocks_left`.
+    `blocks_left` is the number of blocks that are still allowed, and more raise DecodeError. That error is a
+    DecompressionLimitError if the blocks so far could also decompress to more than `room` bytes.
     """
     end = len(view)
     if end - start < 8:

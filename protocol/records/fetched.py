@@ -32,10 +32,8 @@ class Fetched(NamedTuple):
     is_at_end: bool = False
     """Whether the log had nothing from `start` on."""
     is_truncated: bool = False
-    """Whether the log was truncated at `start`.
-
-    A new leader lacks the records that the reader had already fetched from there on. Reading continues at `start`.
-    """
+    """Whether the log was truncated at `start`. This means that the reader had already fetched records from `start` on,
+    but a new leader does not have them. Reading continues at `start`."""
 
 
 def next_offset(fetched: Fetched) -> int:

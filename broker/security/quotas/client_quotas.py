@@ -63,13 +63,16 @@ class Limits:
         id).
         """
         self._others_by_user, self._others_by_client_id = False, True
-        """How the usage of clients without a limit is grouped in the metrics: by user, by client id, or by both. If all
-        configured limits are of one kind, such as per user, that grouping is used. Otherwise usage is grouped by client
-        id.
+        """Whether the metrics group the usage of clients that have no limit by user, by client id, or by both.
+
+        The grouping follows the configured limits if those are all of one kind. For example, with only per-user limits,
+        usage is grouped by user. With limits of several kinds, it is grouped by client id.
         """
 
     def change(self, entity: QuotaEntity, quotas: Mapping[str, float]) -> None:
-        """Applies an entity's current quotas."""
+        """Sets or removes the limit of one entity, such as a user. `quotas` has all of the entity's current quota
+        values, by name.
+        """
         names = dict(entity)
         if IP in names:
             return
@@ -134,7 +137,9 @@ class Quota:
         """Whether any limit is set."""
 
     def change(self, entity: QuotaEntity, quotas: Mapping[str, float]) -> None:
-        """Applies an entity's current quotas."""
+        """Sets or removes this quota's limit for one entity, such as a user. `quotas` has all of the entity's current
+        quota values, by name.
+        """
         self._limits.change(entity, quotas)
         self._find_limit.cache_clear()
         self.is_active = bool(self._limits)

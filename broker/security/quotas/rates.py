@@ -29,8 +29,8 @@ class Windows(NamedTuple):
 class Rate(WindowedSum):
     """Measures usage per second over the recent sample windows.
 
-    The rate is always computed over at least all windows but one, even for a new client. So a new client may use the
-    quota for that whole time in one burst.
+    The usage is never divided by less than `samples - 1` windows, even for a new client. For example, with 11 windows
+    of one second, a new client may use ten seconds' worth of its quota in one burst.
     """
 
     __slots__ = ("_windows",)

@@ -27,9 +27,8 @@ gauges.
 OF_SENSORS: Final = frozenset({"Produce", "Fetch", "Request", "ControllerMutation", "plugins"}) | {
     f"{copied}Replication" for copied in ("Leader", "Follower", "AlterLogDirs")
 }
-"""The MBean types that hold Kafka sensors, although they have no hyphen in their name. All other sensor types have one,
-like `socket-server-metrics`.
-"""
+"""The MBean types that hold Kafka sensors but have no hyphen in their name. Other sensor types need no list, because
+they are recognized by a hyphen, as in `socket-server-metrics`."""
 ALL, USUAL = "all", "usual"
 """The values of metrics.names."""
 

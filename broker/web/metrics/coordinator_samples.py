@@ -174,10 +174,11 @@ async def _lag(
     committed: Iterable[tuple[int, int]],
     ends: Mapping[int, int],
 ) -> tuple[int, int | None]:
-    """Adds the committed offset and the lag of each partition of one group and topic to `columns`.
+    """Adds the committed offset and the lag of each partition to `columns`, for one group and one topic. `ends` has the
+    known high watermarks of partitions that other brokers lead.
 
-    Returns the sum of the offsets and the sum of the lags. The second is None if any partition's high watermark is
-    unknown. `ends` has the known high watermarks of the partitions that other brokers lead.
+    Returns (sum of the committed offsets, sum of the lags). The sum of the lags is None if any partition's high
+    watermark is unknown.
     """
     replicas = node.broker.replicas
     offset_column, lag_column = columns

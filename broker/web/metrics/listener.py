@@ -118,8 +118,9 @@ class MetricsListener:
     async def start(self) -> None:
         """Starts listening.
 
-        A port in use is fatal only if it was configured explicitly. With the default port it only causes a warning, so
-        that a second node can run on the same host without a setting that Apache Kafka does not have.
+        If the port is in use, the node fails only if the port was configured explicitly. With the default port, it logs
+        a warning and runs without metrics. Two nodes with plain Apache Kafka configurations, which have no such
+        setting, can thus run on one host.
         """
         host, port = self._config.metrics_host, self._config.metrics_port
         if port < 0:

@@ -31,9 +31,8 @@ ALL_TOPICS: Final = ""
 """The value of the `topic` label that stands for the total over all topics."""
 
 _HISTOGRAM_STEP: Final = 8
-"""Only every Nth bucket of the internal duration histograms is exposed to Prometheus, and this is N. The exposed bounds
-start at 10 us, and grow by a factor of 4.3.
-"""
+"""The step between the internal histogram buckets that are exposed to Prometheus: with 8, every eighth bucket is
+exposed. The exposed bounds start at 10 us, and grow by a factor of 4.3."""
 _HISTOGRAM_BUCKETS: Final = tuple(range(0, len(BOUNDS_S), _HISTOGRAM_STEP))
 _BOUND_TEXTS: Final = tuple(f"{BOUNDS_S[index]:.3g}" for index in _HISTOGRAM_BUCKETS)
 
