@@ -4,9 +4,9 @@ exists.
 A controller without metadata starts an election only after it has seen that there is no backup. It still votes and
 follows a leader, so a running cluster that loses one disk needs no restore.
 
-A single node that the operator has formatted explicitly may start empty despite a backup. It is then fenced from that
-backup, and cannot overwrite it. But if the backup lists several brokers, the node waits: some of them may still be
-running, and its empty metadata would stop them.
+A single-node cluster is the exception: once it is formatted, it may start empty despite a backup. It is then fenced
+from that backup, and cannot overwrite it. But if the backup lists several brokers, the node waits: some of them may
+still be running, and its empty metadata would stop them.
 """
 
 from __future__ import annotations
