@@ -36,11 +36,11 @@ class UnsafeLinkError(Exception):
 
 @contextmanager
 def act_as_owner(directories: Sequence[str]) -> Iterator[None]:
-    """Runs the block as the owner of `directories`, if this process is root and they belong to another user.
+    """Runs the block as the user who owns `directories`, if this process is root. A missing directory counts as owned
+    by the owner of its parent.
 
-    A missing directory counts as belonging to the owner of its parent. If the owner cannot access the directories or
-    the program, for example because they are in root's home, the block runs as root. In that case, UnsafeLinkError is
-    raised if a directory contains a symbolic link.
+    The owner may be unable to access the directories or Barnabas itself, for example in root's home. The block then
+    runs as root. Before it does, UnsafeLinkError is raised if a directory contains a symbolic link.
     """
     existing = [_find_existing(each) for each in directories] if os.geteuid() == 0 else []
     owner = next((each for each in map(os.stat, existing) if each.st_uid != 0), None)

@@ -28,11 +28,11 @@ ACLS_PER_REQUEST: Final = 10_000
 """The most ACLs that a controller accepts in one request."""
 _FIRST, _SECOND = sorted(MECHANISMS)
 HALF_CREATED: Final = {_FIRST: MIN_ITERATIONS + 1}
-"""The SCRAM iteration count that marks a user whose creation was interrupted, keyed by SCRAM mechanism.
+"""The SCRAM credentials of a user whose creation was interrupted, as {mechanism: iteration count}.
 
-Creating a user takes one request per mechanism. The first request uses this unusual iteration count, so that a later
-run can recognize the half-created user and add the second mechanism. A user who was given only one mechanism on purpose
-has another count, and is left alone.
+Creating a user takes two requests, one per mechanism. The first request uses an unusual iteration count. If a later run
+finds only that credential, it adds the second mechanism. A user who has one mechanism on purpose has a different
+iteration count, and is left alone.
 """
 
 

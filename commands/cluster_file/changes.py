@@ -38,10 +38,7 @@ class Plan:
     If True, such a change is listed in `withheld` and gets no step.
     """
     existed: frozenset[str] = frozenset()
-    """The digests that identify those users, ACLs and schemas of the file that the cluster has had at some time.
-
-    See `history.py`.
-    """
+    """The digests of the declared users, ACLs and schemas that have existed in the cluster before. See `history.py`."""
     missing: set[str] = field(default_factory=set)
     """The digests of the file's users, ACLs and schemas that the cluster lacks now."""
     changes: list[Change] = field(default_factory=list)
@@ -67,18 +64,19 @@ class Plan:
         return not is_withheld
 
     def add_missing(self, digest: str, change: Change) -> bool:
-        """Records the creation of a user, an ACL or a schema. Returns False if the change is withheld.
+        """Adds the creation of a missing user, ACL or schema to the plan.
 
-        An entry that has existed before was deleted by somebody. Creating it again therefore needs confirmation.
+        If `digest` is in `existed`, somebody has deleted the entry, so creating it again needs confirmation. Returns
+        False if the change is postponed for that reason.
         """
         self.missing.add(digest)
         return self.add(change._replace(risk=UNDOES_DELETION) if digest in self.existed else change)
 
     @contextmanager
     def checking(self, place: str, subject: str) -> Iterator[None]:
-        """Records a ClientError from the block in `problems`, so that one run reports all of them.
+        """Catches a ClientError from the block and adds it to `problems`, so that one run can report every problem.
 
-        Temporary errors and failed logins are raised instead.
+        Temporary errors and failed logins are not caught.
         """
         try:
             yield

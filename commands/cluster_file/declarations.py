@@ -73,10 +73,10 @@ class Subject(NamedTuple):
     level: Level | None
     references: dict[str, Subject]
     rank: float
-    """The sort key for registering several schemas under one subject: the lowest rank is registered first.
+    """The order in which the schemas of one subject are registered, lowest rank first.
 
-    A schema that another schema refers to has the `version` of that reference as its rank, or 0 if no version is given.
-    A topic's key or value schema has an infinite rank, so it is registered last.
+    A topic's key or value schema has an infinite rank, so it is registered last. A referenced schema has the `version`
+    given in the reference as its rank, or 0 if the reference gives none.
     """
     file: str | None = None
 

@@ -193,10 +193,10 @@ class Exporter:
         )
 
     def _number_references(self) -> None:
-        """Adds a `version` to each schema reference whose subject is exported in several versions.
+        """Writes a `version` into each exported schema reference, if the file has several versions of its subject.
 
-        The numbers tell `apply` in which order to register the versions. A reference to version -1 (the latest) gets
-        the highest exported version number.
+        `apply` registers the versions in the order of these numbers. Version -1 (the latest) is replaced by the highest
+        exported version.
         """
         for subject, version, content in self._references:
             if len(versions := self._versions[subject]) > 1:

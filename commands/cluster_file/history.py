@@ -16,10 +16,10 @@ from typing import Final
 from commands.cluster_file.declarations import Acls, Declarations, Subject, User
 
 DIGESTS_MAX: Final = 3500
-"""The most digests that fit into the broker setting that stores the history.
+"""The most digests that fit into the broker setting that records which declared entries have existed.
 
-If a cluster file has more entries than this, the excess entries are represented by a single digest of the whole file.
-Editing any entry changes that digest.
+If a cluster file has more entries, one digest of the whole file stands for the rest. That digest changes when any entry
+is edited.
 """
 
 
@@ -35,9 +35,10 @@ class History:
         self.existed = frozenset(self._declared) if self._of_all in recorded else recorded
 
     def record(self, missing: Set[str]) -> str:
-        """Returns the digests that this broker should store now, as the value of its history setting.
+        """Returns the new value of this broker's history setting: the digests of the declared entries that exist or
+        have existed, separated by commas.
 
-        `missing` holds the digests of the declared entries that the cluster currently lacks.
+        `missing` has the digests of the declared entries that the cluster lacks now.
         """
         never_existed = missing - self.existed
         digests = [each for each in dict.fromkeys(self._declared) if each not in never_existed]

@@ -24,7 +24,7 @@ from common.listing import some_of
 from config.dead_letters import TOPIC_NAME
 
 VISIBLE_S: Final = 15.0
-"""How long to wait for applied changes to become visible on the broker that this client asks."""
+"""How long to wait after applying a cluster file until the broker's responses show the changes."""
 PAUSE_S: Final = 0.02
 
 

@@ -137,9 +137,10 @@ class SubjectPlanner:
             )
 
     def _look_up(self, subject: Subject) -> int | None:
-        """Returns the registered version of a schema, or None.
+        """Returns the version number of a schema in the registry, or None if the schema is not registered.
 
-        A schema that the plan found missing is looked up again, because another run may have registered it since.
+        If the schema was missing during planning, the registry is asked again. Another run may have registered it
+        since.
         """
         if (version := self._planned[_identity(subject)].version) is not None:
             return version
@@ -236,7 +237,10 @@ def _identity(subject: Subject) -> Hashable:
 
 
 def _with_references(subject: Subject, versions: dict[str, int | None]) -> Definition | None:
-    """Returns the schema's definition with its references set to `versions`, or None if a version is still unknown."""
+    """Returns the schema's definition with a version number in each reference.
+
+    `versions` maps each reference's name to the version number. Returns None if any of these numbers is None.
+    """
     known = [Reference(name, subject.references[name].name, version) for name, version in versions.items() if version]
     if len(known) < len(versions):
         return None

@@ -99,10 +99,10 @@ def retention_part(client: Client, wanted: Declarations) -> Declarations:
 
 
 def _configs_that_keep_most(config: Config) -> Iterator[Config]:
-    """Yields guesses at a topic's settings on an unreachable broker, to judge the risk of a change.
+    """Yields worst-case guesses at the settings that a topic has on an unreachable broker.
 
-    Each guess assumes that the broker's own defaults retain as many records as possible. That is the worst case,
-    because a change then deletes the most.
+    The guesses are used to judge whether a change can delete records. They assume that the broker's own defaults keep
+    as many records as possible, because a change then deletes the most.
     """
     own = {key for key, entry in config.items() if SOURCES.get(entry.config_source) not in ("topic", "cluster")}
     for policy in ("", "compact,delete"):
@@ -259,10 +259,11 @@ class TopicPlanner:
         values: Mapping[str, str],
         given: Mapping[str, str] | None = None,
     ) -> Steps:
-        """Asks the cluster to validate the new `values` of a resource, and returns the step that sets them.
+        """Has the cluster validate new settings (`values`) for a resource. Returns a list with the step that sets them,
+        or an empty list if there are none.
 
-        `given` holds the settings that earlier steps of the plan will have changed by the time this step runs. They are
-        validated together with `values`, but this step does not set them.
+        `given` has the settings that earlier steps of the plan will change. The cluster validates them together with
+        `values`, but the returned step sets only `values`.
         """
         if not values:
             return []
@@ -294,11 +295,10 @@ class TopicPlanner:
         return True
 
     def _create_topics(self, names: Sequence[str], defaults: Mapping[str, str]) -> Steps:
-        """Plans the creation of topics. Returns the step that creates them, which must run after the new cluster-wide
-        `defaults` are set.
+        """Plans to create topics, and returns the step that creates them.
 
-        A topic whose settings conflict with the new defaults is created earlier instead, by a step that is added
-        directly to the plan.
+        The caller must run that step after it has set the new cluster-wide `defaults`. Some topics may be valid only
+        under the old defaults. For those, this method adds an earlier step to the plan itself.
         """
         new = []
         for name in names:

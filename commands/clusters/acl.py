@@ -86,7 +86,7 @@ def _parse_spec(options: argparse.Namespace) -> AclSpec:
 def _find_acls(
     client: Client, wanted: AclSpec, *, with_wider: bool, only_deny: bool = False
 ) -> dict[Pattern, list[Entry]]:
-    """Returns the ACLs that match the spec."""
+    """Returns the cluster's ACLs that match the filter `wanted`, grouped by resource pattern."""
     found = {
         pattern: [
             entry

@@ -93,9 +93,10 @@ def _completer(kind: str) -> Callable[..., list[str]]:
 
 
 def add_common(parser: argparse.ArgumentParser, *, is_again: bool = False) -> None:
-    """Adds the connection and output options that are common to all commands that print rows.
+    """Adds the options that choose the cluster and the output format.
 
-    Pass `is_again` if the parent parser has these options too. The user may then give them before or after the action.
+    Set `is_again` if the parent parser already has these options. Both `topic --json list` and `topic list --json` then
+    work.
     """
     add_cluster(parser, is_again=is_again)
     add_output_mode(parser, is_again=is_again)

@@ -108,8 +108,8 @@ def _read_senders(options: argparse.Namespace) -> dict[str, Callable[[Notificati
 def _add_variable(receivers: list[str], option: str) -> list[str]:
     """Returns `receivers` plus the alert receiver in the environment variable BARNABAS_WATCH_<OPTION>, if it is set.
 
-    The variable applies in addition to the command line. So giving a receiver as an option does not disable the
-    receiver that `barnabas init` has put into the environment.
+    `barnabas init` configures a receiver through this variable. A receiver on the command line must not disable it, so
+    both are used.
     """
     value = os.environ.get(f"BARNABAS_WATCH_{option.upper()}", "").strip()
     return [*receivers, value] if value and value not in receivers else receivers

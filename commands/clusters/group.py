@@ -371,10 +371,11 @@ _CHANGE_COLUMNS = (
 def _change_offsets(
     client: Client, new_types: Mapping[str, str], plan: Callable[[str, Offsets], Offsets], options: argparse.Namespace
 ) -> int:
-    """Shows the planned offsets of groups, asks for confirmation, and sets them. --dry-run stops before asking.
+    """Shows the new offsets of some groups, asks for confirmation, and sets the offsets. With --dry-run, only shows
+    them.
 
-    `plan` derives a group's new offsets from its current ones. `new_types` maps each group to the type that it gets if
-    it does not exist yet.
+    The keys of `new_types` are the groups to change. A group that does not exist yet is created with the type given
+    there. `plan` takes a group's id and current offsets, and returns the new offsets.
     """
     from client.any_group import set_positions
 
@@ -419,10 +420,10 @@ def _change_rows(group: str, now: Offsets, offsets: Offsets) -> Iterator[Row]:
 def _find_groups(
     client: Client, names: Sequence[str], reader: PartialReader | None = None, *, with_others: bool = False
 ) -> dict[str, Listing]:
-    """Returns the groups that match names and patterns, or all groups if `names` is empty.
+    """Returns the groups that match the names and patterns in `names`, by group id. An empty `names` matches all.
 
-    Patterns skip groups that consume no topics, such as Kafka Connect's, unless `with_others` is set. An exact name
-    always matches. If a `reader` is given, groups whose coordinator is unavailable are skipped.
+    Some groups consume no topics, such as Kafka Connect's. Such a group is returned only if it is named exactly, or if
+    `with_others` is set. If a `reader` is given, groups with an unavailable coordinator are skipped.
     """
     listed = list_all_groups(client) if reader is None else reader.groups()
     if reader is None and not (names and {*names} <= {each.id for each in listed}):

@@ -43,7 +43,7 @@ _PUBLIC_KEYS: Final = (
 )
 """The suffixes of client property keys whose values are safe to print.
 
-They are listed because any key that is not a known broker setting is otherwise hidden as a secret.
+Without this list, the values would be hidden: every key that is not a known broker setting counts as a secret.
 """
 
 

@@ -31,8 +31,8 @@ def open_client(
 ) -> Client:
     """Returns a client for the bootstrap `servers`.
 
-    `config` is the path of a properties file, and `pairs` are KEY=VALUE properties that override the file. `settings`
-    supplies the defaults for both.
+    The client starts from `settings`. The properties file at the path `config` overrides them. The KEY=VALUE texts in
+    `pairs` override the file.
     """
     files = [] if config is None else [config]
     properties = client_properties(*files, servers=servers, of_controllers=of_controllers) | key_values(pairs)

@@ -36,7 +36,11 @@ time.
 
 
 def java_trust_settings(library: ModuleType, trusted: Iterable[str]) -> dict[str, Any]:
-    """Returns the settings that make the next client of `library` trust these certificates."""
+    """Returns librdkafka settings that make a client trust the PEM certificates in `trusted`, as Java would.
+
+    The certificates apply to the next client that is created with `library`, the confluent-kafka module. The result is
+    empty if our C extension is missing.
+    """
     path = getattr(_native, "__file__", None)
     if path is None or not hasattr(helper := ctypes.CDLL(path), "conf_init"):
         return {}
@@ -55,8 +59,11 @@ def java_trust_settings(library: ModuleType, trusted: Iterable[str]) -> dict[str
 
 
 def _make_verify_callback(trusted: frozenset[bytes]) -> Callable[..., int]:
-    """Returns the verification callback. OpenSSL calls it for each error in a chain, and then for each certificate from
-    the CA down to the broker's, having verified that each is signed by the previous one."""
+    """Returns a callback that accepts a broker's certificate chain if it contains one of the `trusted` certificates.
+
+    OpenSSL first calls it for each error in the chain. Then OpenSSL walks from the CA down to the broker's certificate.
+    It verifies each signature, and calls the callback once per certificate.
+    """
     unknown: set[int] = set()
     """The ids of the threads that are verifying a certificate chain, and have not yet found a trusted certificate in
     it.

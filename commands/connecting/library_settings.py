@@ -74,7 +74,7 @@ _WORDS: Final = {
         "isolation.level",
     ),
 }
-"""Properties with case-insensitive values."""
+"""The properties whose values are case-insensitive words, such as `all` or `true`, for producers and for consumers."""
 _NAMES: Final = {
     "producer": ("bootstrap.servers", "client.dns.lookup", "client.id", "client.rack"),
     "consumer": (
@@ -159,7 +159,10 @@ def library_settings(kind: str, properties: Mapping[str, str]) -> dict[str, str 
 def _of_producer(
     properties: Mapping[str, str], numbers: dict[str, int], words: Mapping[str, str]
 ) -> dict[str, str | int]:
-    """Returns the librdkafka producer settings that depend on several properties. Also adjusts related `numbers`."""
+    """Returns the librdkafka producer settings that are derived from several Java properties, such as the partitioner.
+
+    May also raise delivery.timeout.ms in `numbers`, so that it exceeds linger.ms.
+    """
     # By default, partition keys as Java's producer does.
     ignores_keys = _is_true(properties, _IGNORES_KEYS) or bool(properties.get(_PARTITIONER, "").strip())
     default = "random" if ignores_keys else "murmur2_random"
@@ -180,7 +183,9 @@ def _of_producer(
 
 
 def _of_consumer(properties: Mapping[str, str], numbers: dict[str, int], words: dict[str, str]) -> dict[str, str | int]:
-    """Returns the librdkafka consumer settings that depend on several properties. Also adjusts `numbers` and
+    """Returns the librdkafka consumer settings that are derived from other Java properties, such as the assignors.
+
+    Also modifies its arguments: it may raise max.poll.interval.ms in `numbers`, and translate auto.offset.reset in
     `words`.
     """
     if not properties.get("group.id", "any").strip():

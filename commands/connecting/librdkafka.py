@@ -185,7 +185,10 @@ def text_of(error: Any) -> str:
 
 
 def why_not_written(error: Any, message: Any) -> RefusedError:
-    """Returns why a record was not written. librdkafka discards the broker's per-record error messages."""
+    """Returns an error that explains why a record was not written.
+
+    librdkafka drops the broker's error message for the record, so the likely cause is inferred from the error code.
+    """
     text: str = error.str()
     if error.code() == library().KafkaError.INVALID_RECORD and message.key() is None:
         text = f"{text}; it has no key, and a compacted topic requires one"

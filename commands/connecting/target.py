@@ -70,9 +70,9 @@ class Target(NamedTuple):
 
     @property
     def is_default_node(self) -> bool:
-        """Whether the target is the default address of `barnabas serve`.
+        """Whether the command connects to the default address of `barnabas serve`, with no client configuration.
 
-        False if a properties file applies, or if a profile or admin.properties exists but was not used.
+        False if a properties file is used. Also False if a profile or admin.properties exists, even an unused one.
         """
         if self.config is not None or self.hint is not None:
             return False
@@ -85,7 +85,10 @@ class Target(NamedTuple):
         return self.registry or self.properties().get(REGISTRY_URL, "").strip() or None
 
     def registry_properties(self, url: str) -> dict[str, str]:
-        """Returns the properties for a client of the registry at `url`."""
+        """Returns the client properties for connecting to the schema registry at `url`.
+
+        The credentials in a profile or admin.properties are included only if that file names this `url`.
+        """
         properties = self.properties()
         if self.saved_as is None or _urls(url) <= _urls(properties.get(REGISTRY_URL, "")):
             return properties
@@ -147,7 +150,7 @@ def selected_profile() -> str | None:
 def _named_profile(name: str, given: Target) -> Target:
     """Returns the target for `--profile NAME`.
 
-    The profile overrides all environment variables, because options take precedence over them.
+    Environment variables are ignored, because a command-line option takes precedence over them.
     """
     if given.config is not None:
         raise ClientError("Give either --profile or --command-config: a profile is such a file")

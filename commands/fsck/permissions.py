@@ -112,9 +112,9 @@ def repair_permissions(directory: str) -> int:
 
 @contextmanager
 def _open_without_links(directory: str, path: str) -> Iterator[int]:
-    """Opens a path below `directory` without following symbolic links, and yields its descriptor.
+    """Opens a path below `directory` without following symbolic links, and yields its file descriptor.
 
-    The directory's owner may have replaced a part of the path with a link since it was listed.
+    After the caller listed the files, the directory's owner could have replaced one of them, or a parent, with a link.
     """
     with ExitStack() as stack:
         descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)

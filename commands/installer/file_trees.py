@@ -16,10 +16,10 @@ def list_differences(original: Path, copy: Path) -> Iterator[Path]:
 
 
 def repair_copy(original: Path, copy: Path) -> None:
-    """Makes `copy` equal to `original` by moving the differing files over, one rename each, so no intact file is ever
-    missing.
+    """Makes the folder `copy` equal to the folder `original`, by moving each differing file from `original` to `copy`.
 
-    The original must be synced, and on the same file system.
+    Each move is one rename, and matching files are not touched, so processes can keep running from `copy`. `original`
+    must be synced to disk, and on the same file system.
     """
     for path in _list_paths(copy)[1:]:
         if not os.path.lexists(original / path) or _is_folder(original / path) != _is_folder(copy / path):

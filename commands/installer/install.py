@@ -61,8 +61,9 @@ def run(options: argparse.Namespace) -> None:
 
 
 def _find_environment(releases: Releases, node: LocalNode) -> Path | None:
-    """Returns the Python virtual environment from which the systemd services or the `barnabas` command run, or None if
-    they use none.
+    """Returns the Python virtual environment that the systemd services or the `barnabas` command run from.
+
+    Returns None if they do not run from a virtual environment.
     """
     programs = [Path(each) for each in map(find_python, node.units.values()) if each is not None]
     programs += [releases.command, releases.locate_python(VENV), *(each.resolve() for each in releases.links)]

@@ -61,8 +61,8 @@ class LocalNode:
     def plan_stop_check(self, plan: Plan, timeout_s: float) -> str | None:
         """Adds a step to the plan that waits until the node can stop safely.
 
-        Some nodes cannot stop without an outage even when the cluster is healthy. For such a node, returns a
-        description of the outage, for the user to confirm. Otherwise returns None.
+        Stopping some nodes causes an outage even in a healthy cluster, for example a node with a partition's only
+        replica. Returns a description of that outage for the user to confirm, or None if there would be no outage.
         """
         if not self.has_key:
             raise SetupError(

@@ -69,8 +69,9 @@ class Releases:
 
     @property
     def links(self) -> dict[Path, Path]:
-        """The symbolic links in /usr/local/bin, each with the command that it points to. Only the system installation
-        has any.
+        """Maps each symbolic link in /usr/local/bin to the command that it points to.
+
+        Empty unless this is the system-wide installation.
         """
         commands = (self.rollback_command, self.command) if self.is_system else ()
         return {LINK_FOLDER / each.name: each for each in commands}
@@ -113,8 +114,8 @@ class Releases:
     def store_environment(self, environment: Path, code: Path) -> None:
         """Stores a virtual environment as the release `venv`, so that a rollback can return to it.
 
-        The Barnabas version in the environment may be too old to have an installer. So the installer of this release,
-        from the folder `code`, is stored with it.
+        A rollback is run by the release that it returns to, but the environment's Barnabas may be too old to have an
+        installer. So this release's installer is copied there from the folder `code`.
         """
         temporary = self._clear_temporary()
         shutil.copytree(code, temporary / "installer", ignore=shutil.ignore_patterns("__pycache__"))

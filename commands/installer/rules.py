@@ -42,9 +42,9 @@ class FileEdit(Struct, frozen=True):
         return FileEdit(self.file, self.new, self.old, self.new_header, self.old_header)
 
     def select_changes(self, present: Mapping[str, str]) -> dict[str, str | None]:
-        """Returns the keys and new values to write.
+        """Returns the part of this edit that can still be applied, as the new value for each key.
 
-        `present` is the file's current content. A key is changed only if it still has its old value there.
+        `present` has the file's current values. A key is left out if its current value differs from its value in `old`.
         """
         return {key: value for key, value in self.new.items() if present.get(key) == self.old[key]}
 
@@ -102,10 +102,10 @@ class Action(Enum):
 
 
 def choose_installation(stored: Upgrade | None, active: str | None, release: str, edits: Sequence[FileEdit]) -> Upgrade:
-    """Returns the upgrade or rollback to run, or to resume, in order to install `release`.
+    """Decides how to install `release`, and returns the upgrade or rollback to start or resume.
 
-    `stored` is the last recorded upgrade, and `active` the release that `barnabas` runs now. `edits` are the changes
-    that the generated files still lack.
+    `stored` is the record of the last upgrade. `active` is the release that the `barnabas` command runs now. `edits`
+    are the changes that the generated configuration files still need.
     """
     last = _unless_outdated(stored, active)
     if last is not None and release == last.previous:
@@ -132,9 +132,9 @@ def choose_rollback(stored: Upgrade | None, active: str | None) -> Upgrade:
 
 
 def _unless_outdated(stored: Upgrade | None, active: str | None) -> Upgrade | None:
-    """Returns the stored upgrade record, or None if it does not match the active release.
+    """Returns the record of the last upgrade, or None if the record does not match the `active` release.
 
-    Something else may have replaced the command since, as pip does in a virtual environment.
+    A mismatch means that another tool, such as pip, has replaced the `barnabas` command since that upgrade.
     """
     if stored is None or stored.phase is Phase.SWITCHING:
         return stored
@@ -214,10 +214,12 @@ def find_python(command_line: str) -> str | None:
 
 
 def choose_command_line(unit: str, effective: str, generated: str | None, programs: Sequence[str]) -> str | None:
-    """Returns a new ExecStart that runs `programs[0]`, or None if the unit already runs any of `programs`.
+    """Returns a new ExecStart line that makes a systemd unit run `programs[0]`.
 
-    `effective` is the current ExecStart, including drop-ins. `generated` is the ExecStart in the unit file, if `init`
-    wrote that file. Raises SetupError if the user has customized the line.
+    Returns None if the unit already runs one of `programs`. Raises SetupError if the user has customized the line.
+
+    `effective` is the ExecStart that applies now, after drop-ins. `generated` is the ExecStart in the unit file, or
+    None if `init` did not write that file.
     """
     if any(each in effective for each in programs):
         return None

@@ -93,10 +93,10 @@ class Switch:
         self._releases.write_rollback_command(self._upgrade)
 
     def _switch(self) -> None:
-        """Activates the target release, and applies or undoes the edits to generated files.
+        """Activates the target release. An upgrade then edits the generated files; a rollback undoes the edits first.
 
-        The order matters: the machine may reboot at any point, and the previous release must never start with the new
-        files.
+        With this order, the older release never starts with the newer release's files, even if the machine reboots
+        midway.
         """
         upgrade = self._upgrade
         self._record(Phase.SWITCHING)

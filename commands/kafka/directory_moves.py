@@ -35,8 +35,9 @@ class DirectoryMoves:
         self._move(self._targets)
 
     def cancel(self) -> bool:
-        """Cancels the running moves by moving each replica to its current directory. Returns whether any was
-        running.
+        """Cancels the running moves between log directories, and returns whether there were any.
+
+        A move is cancelled by asking the broker to move the replica to the directory that it is already in.
         """
         current, future = self._observe()
         moving = {replica: current[replica] for replica in self._targets if replica in future and replica in current}

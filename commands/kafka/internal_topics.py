@@ -24,9 +24,9 @@ _ENDING: Final = re.compile(
 
 
 def of(client: Client, groups: Collection[str]) -> dict[str, list[str]]:
-    """Returns the internal topics that exist for each streams group, by group id.
+    """Returns the existing repartition and changelog topics of each streams group, by group id.
 
-    A source topic is left out, even if the application also uses it as a changelog.
+    An application's input topics are left out, even if it also uses one of them as a changelog.
     """
 
     def find(group: str) -> list[str]:
@@ -40,7 +40,10 @@ def of(client: Client, groups: Collection[str]) -> dict[str, list[str]]:
 
 
 def inferred(group: str, topics: Iterable[str]) -> list[str]:
-    """Returns the topics that are named like the group's internal topics, and prints an error for each other topic."""
+    """Returns the `topics` that follow Kafka Streams' naming scheme for the group's internal topics.
+
+    Prints an error for each topic that does not.
+    """
     own = []
     for topic in dict.fromkeys(topics):
         if topic.startswith(f"{group}-") and _ENDING.search(topic):

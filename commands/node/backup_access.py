@@ -53,11 +53,10 @@ def find_secret(location: StoreLocation, key_file: Path | None, config: NodeConf
 
 
 def _find_own_secret(location: StoreLocation) -> BackupSecret | None:
-    """Returns the backup secret from this machine's cluster key file, or None if the backup at `location` does not need
-    it.
+    """Returns the backup secret from this machine's cluster key file, for opening the backup at `location`.
 
-    If `location` is the backup URL in the key file, the secret is always returned. A backup at another URL may be
-    unencrypted, so it is first opened without the secret.
+    Returns None if the file has no secret. If `location` is not the file's own backup URL, the backup is first opened
+    without a secret. If that works, the backup is unencrypted, and the result is None too.
     """
     from restore.store_access import open_retrying_backup
     from storage.backup.secret_check import BackupSecretError, check_secret

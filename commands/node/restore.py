@@ -125,7 +125,10 @@ def parse_time(text: str) -> TypedTime:
 
 
 def say_time_zone(option: str, time: TypedTime) -> None:
-    """Prints how a time typed without a zone was interpreted: it is local, whereas backup points are shown in UTC."""
+    """If the user typed a time without a zone, prints that it was read as local time.
+
+    The user might expect UTC, because backup points are shown in UTC.
+    """
     from datetime import datetime
 
     from common.times import time_text
@@ -265,7 +268,9 @@ def _load_configs(options: argparse.Namespace) -> list[NodeConfig]:
 
 
 def _has_default_address(options: argparse.Namespace, config: NodeConfig) -> bool:
-    """Whether the node has the built-in listeners, in which case it listens only on loopback and accepts --port."""
+    """Whether the node uses the built-in default listeners. Such a node listens only on loopback, and --port
+    applies.
+    """
     from config.checks import BUILT_IN
 
     sources = {config.sources.get(key, BUILT_IN) for key in ("listeners", "advertised.listeners")}

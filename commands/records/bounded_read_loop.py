@@ -37,7 +37,9 @@ class Bounds(NamedTuple):
     reached.
     """
     unstable: Collection[TopicPartition] = ()
-    """The partitions in which an open transaction keeps a read_committed consumer from reaching the end offset."""
+    """The partitions that have an open transaction before their end offset. A read_committed consumer stops early
+    there.
+    """
     times: TimeRange | None = None
     find_later: Callable[[], Bounds] | None = None
     """A function that looks up the current end offsets of the logs, and returns them as new bounds.
@@ -85,10 +87,10 @@ class BoundedReadLoop(ReadLoop):
         client: Client | None = None,
         since_ms: int | None = None,
     ) -> None:
-        """Starts consuming the selected topics.
+        """Starts consuming the selected topics, either in a consumer group or without one.
 
-        If `starts` is None, the consumer joins its group, which assigns the partitions. Otherwise `client` reads from
-        the offsets in `starts`, without a group.
+        To read in a group, pass None for both `starts` and `client`. To read without a group, pass the start offsets
+        and the client to read with.
         """
         assert (starts is None) is (client is None)
         settings = {**settings, "enable.partition.eof": bounds.are_there, "topic.blacklist": selection.passed_over}

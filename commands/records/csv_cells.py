@@ -76,11 +76,13 @@ class Convention:
         self._advice = advice
 
     def read(self, text: str, later_cells: Callable[[], Iterable[str]], default: str | None = None) -> Any:
-        """Parses a cell in the notation that the file uses, or returns None if the text fits no notation.
+        """Parses a cell in the file's notation, such as decimal comma. Returns None if the text is valid in no
+        notation.
 
-        While the file's notation is still unknown, an ambiguous cell is resolved by looking at the unambiguous
-        `later_cells`. If there are none, the notation `default` is used. Raises CellError if the cell stays ambiguous,
-        or if it uses a different notation than the rest of the file.
+        The first cell that is valid in only one notation decides the file's notation. If an ambiguous cell such as
+        `1,234` comes first, `later_cells` are searched for an unambiguous one. If there is none, `default` applies.
+
+        Raises CellError if the cell stays ambiguous, or does not follow the file's notation.
         """
         found = self._readings(text)
         if len(set(found.values())) == 1 and len(found) > 1:
@@ -108,10 +110,10 @@ class CellParser:
         date_order: str | None = None,
         zone: tzinfo | None = None,
     ) -> None:
-        """Creates a parser for one CSV file's cells.
+        """Creates a parser for the cells of one CSV file.
 
-        `later_cells` returns the cells of the given kinds in the current and following rows, to resolve ambiguous
-        notations.
+        For an ambiguous cell such as `1,234`, the parser looks ahead by calling `later_cells` with a set of field
+        kinds. The function must return the cells of those kinds from the current row onward.
         """
         self._later_cells = later_cells
         self._delimiter = delimiter
@@ -232,7 +234,10 @@ def _has_symbol(type_: FieldType, text: str) -> bool:
 
 
 def null_of(type_: FieldType) -> Any:
-    """Returns the value of a cell that stands for null. Raises CellError."""
+    """Returns the value for an empty or NULL cell: None if the field takes null, and otherwise OMITTED.
+
+    Raises CellError if the field is required.
+    """
     # A Protobuf `Value` would take null for a value of its own, rather than for a field that is not set.
     if type_.is_nullable and not (type_.kind is Kind.ANY and (type_.is_optional or type_.number)):
         return None

@@ -33,7 +33,7 @@ class ChangeDetector:
         self._parser = CellParser(lambda _: (), ",", decimal_mark=".")
         self._warned: set[str] = set()
         self._common_fields: dict[int, tuple[FieldType | None, set[str]]] = {}
-        """For each schema, its type and the names of the fields that every record so far has had.
+        """For each schema seen so far, a pair: the schema's type, and the fields that all its records have had.
 
         The key is `id()` of the type.
         """
@@ -65,8 +65,10 @@ class ChangeDetector:
                 self._check_cell(name, bytes(fields[name]), cells[name], type_)
 
     def check_missing_fields(self, columns: Collection[str]) -> None:
-        """Warns if some record lacks one of the fields in `columns`, and `produce` would not read the resulting empty
-        cell as a missing field.
+        """Warns if `produce` would give a value to a field that a record did not have.
+
+        A missing field is printed as an empty cell, which `produce` may read back as null or as an empty string.
+        `columns` names the fields to check.
         """
         for type_, common in self._common_fields.values():
             for name in (each for each in columns if each not in common):
@@ -129,10 +131,10 @@ def _find_field(record: FieldType | None, name: str) -> FieldType | None:
 
 
 def _is_certain(raw: bytes, cell: str, field: FieldType) -> bool:
-    """Whether `produce` is certain to read a CSV cell back as the original value, so that no trial parse is needed.
+    """Whether `produce` will obviously read a CSV cell back as the original value `raw`, so that no check is needed.
 
-    This is true for text in a string field, for objects and arrays, and for the number and time types that only Avro
-    and Protobuf have.
+    This holds for text in a string field, and for objects and arrays. It also holds for the number and time types that
+    only Avro and Protobuf have.
     """
     if not cell:
         return False

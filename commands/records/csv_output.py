@@ -66,8 +66,10 @@ class CsvPrinter:
         is_deferred: bool = False,
         escapes_formulas: bool = False,
     ) -> None:
-        """Creates a CSV printer. With `is_safe`, control characters are escaped. With `is_deferred`, rows wait for
-        `finish`.
+        """Creates a CSV printer.
+
+        With `is_safe`, control characters are escaped for a terminal. With `is_deferred` and no `columns`, rows are
+        buffered in a temporary file until `finish` is called.
         """
         self._columns = dict.fromkeys(columns)
         self._are_chosen = bool(columns)
@@ -162,7 +164,10 @@ class CsvPrinter:
 
 
 def _fields_of(value: bytes | None) -> dict[str, msgspec.Raw] | None:
-    """Returns the top-level fields of a JSON value, or None unless it is an object whose field names can be columns."""
+    """Returns the top-level fields of a JSON object, by name.
+
+    Returns None if the value is not an object, has no fields, or has a field name that cannot be a column name.
+    """
     try:
         fields = _FIELDS.decode(value.decode()) if value and value.lstrip().startswith(b"{") else None
     except (msgspec.DecodeError, UnicodeError, RecursionError):

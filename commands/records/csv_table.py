@@ -45,10 +45,10 @@ class CsvTable:
         ignores_unnamed: bool = False,
         warn: Callable[[str], None] = lambda text: None,
     ) -> None:
-        """Reads the header, unless `columns` replaces it. Raises ClientError.
+        """Reads the column names from the file's header, unless `columns` gives them. Raises ClientError.
 
-        With `has_header`, the first row is a header whatever it looks like. `warn` is called the first time that each
-        kind of irregular row or cell is skipped or changed.
+        With `has_header`, the first row is taken as a header even if it looks like data. When an irregular row or cell
+        is skipped or changed, `warn` is called, once for each kind of irregularity.
         """
         self._ignores_unnamed, self._warn = ignores_unnamed, warn
         self._warned: set[str] = set()

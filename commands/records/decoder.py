@@ -36,8 +36,8 @@ class RecordDecoder:
         """Creates a decoder for the command's options. Raises ClientError if `--decode` is given and no registry is
         known.
 
-        With `is_copy`, decoded Protobuf includes the name of its message, so that `produce` can encode it again. With
-        `quotes_text`, data that a format decodes to plain text is quoted as a JSON string.
+        With `is_copy`, a decoded Protobuf value includes its message name, which `produce` needs to encode it again.
+        With `quotes_text`, a result that is plain text is returned as a quoted JSON string.
         """
         self._options = options
         self._uses_schemas = uses_schemas

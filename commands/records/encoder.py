@@ -33,8 +33,9 @@ class PartEncoder(NamedTuple):
     part: str
 
     def value_type(self) -> FieldType:
-        """Returns the type that the target schema describes. Raises ClientError if the schema or its message is not
-        found.
+        """Returns the type of the values that this encoder's schema accepts.
+
+        Raises ClientError if the schema, or the chosen Protobuf message in it, is not found.
         """
         try:
             return self.serde.registry.schema(self.target.schema_id, self.target.subject).value_type(
@@ -44,10 +45,11 @@ class PartEncoder(NamedTuple):
             raise ClientError(str(error)) from None
 
     def find_changed_branch(self, origin: str) -> tuple[str, str] | None:
-        """Checks whether re-encoding records from the topic `origin` would move a value to another union branch.
+        """Checks whether a value copied from the topic `origin` could be encoded as a different branch of a union.
 
-        Returns the names of the old and the new branch, or None if no value would move. The records' schema version is
-        unknown, so all versions of both `origin`'s subject and the target subject are checked.
+        Returns the names of the old and the new branch, or None if this cannot happen. The records may have been
+        written with any schema version. So all versions are checked, in the subject of `origin` and in the target
+        subject.
         """
         registry, target = self.serde.registry, self.value_type()
         if not any(find_unions(target)):
@@ -75,7 +77,9 @@ class PartEncoder(NamedTuple):
 
 class RecordEncoder:
     def __init__(self, options: argparse.Namespace) -> None:
-        """Fetches the schemas, and registers those of files. Raises ClientError."""
+        """Fetches the key and value schemas from the registry. A schema given as a file is registered. Raises
+        ClientError.
+        """
         with open_registry(options) as registry:
             key = (options.key_schema, options.key_subject, options.key_schema_id, options.key_message)
             value = (options.schema, options.subject, options.schema_id, options.message)

@@ -85,7 +85,10 @@ _AFTER_SIGN: Final = {
     (", or ]", b","): "a value or ]",
     (", or ]", b"]"): "the end",
 }
-"""The next state of the parser between an array's elements, by current state and token."""
+"""The state transitions for the brackets and commas of a JSON array: (state, token) maps to the next state.
+
+Each state is named after what the parser expects next.
+"""
 
 
 def value_records(lines: Iterable[bytes], key_field: str | None) -> Iterator[ProducerRecord]:

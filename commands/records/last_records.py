@@ -58,9 +58,10 @@ class BackwardSearch:
         return range(unread[0], unread[-1] + 1)
 
     def add(self, read: range, batches: Sequence[Sequence[int]]) -> None:
-        """Records the result of fetching `next_range`.
+        """Updates the search with the result of fetching `next_range`.
 
-        `read` is the part of that range that the fetch covered. `batches` has the record offsets of each batch in it.
+        `read` is the part of `next_range` that the response covered. `batches` lists the record offsets of each batch
+        in the response.
         """
         unread, _ = self._parts.pop()
         before, after = range(unread[0], read.start), range(read.stop, unread[-1] + 1)
@@ -91,7 +92,9 @@ class LastRecords:
         self._is_full_scan = is_full_scan
         self._ends: Offsets = {}
         self._unconfirmed: dict[TopicPartition, int] = {}
-        """The number of records still expected from each partition whose start offset is a guess."""
+        """For each partition whose start offset had to be guessed, the number of wanted records that have not arrived
+        yet.
+        """
         self._cause = (
             "transactions or compaction have left offsets without a record, and the search has reached its limit. "
             "--full-scan removes the limit"

@@ -39,8 +39,8 @@ def client_settings(
 ) -> dict[str, Any]:
     """Merges the client properties from all sources, and translates them into librdkafka settings.
 
-    From lowest to highest precedence, the sources are: `defaults`, the properties file, `told` (values derived from the
-    command's options), and -X.
+    The properties file overrides `defaults`. `told` has the properties derived from the command's options, and
+    overrides the file; its None values are ignored. Properties given with -X override everything else.
     """
     files = [] if options.command_config is None else [options.command_config]
     in_files = client_properties(*files, servers=bootstrap_of(options))

@@ -149,8 +149,8 @@ class ReadLoop:
         return bool(error.code() == self._library.KafkaError._BAD_MSG)
 
     def refusal(self, error: Any, topic: str | None = None) -> ReadRefusedError:
-        """Converts a librdkafka error into a ReadRefusedError, which names the missing permission if that is the
-        cause.
+        """Converts a librdkafka error into a ReadRefusedError. If a permission is missing, the error's message names
+        it.
         """
         return ReadRefusedError(error.code(), escape(text_of(error)), "read", topic=topic, group=self._group)
 
@@ -199,11 +199,12 @@ class ReadLoop:
 
 
 def _keep_freed_memory() -> None:
-    """Keeps glibc from returning the memory of each fetch response to the kernel.
+    """Makes glibc reuse freed memory instead of returning it to the kernel.
 
-    This allocates and frees one large block, after which glibc retains up to twice that much freed memory. Otherwise
-    the kernel would zero new pages for every response, which costs a third of the CPU time. The large block itself is
-    never written to.
+    Otherwise the kernel zeroes new pages for every fetch response, which costs a third of the CPU time.
+
+    Once a large block has been freed, glibc keeps up to twice that block's size in free memory. So this function
+    allocates and frees one such block, without writing to it.
     """
     bytes(KEPT_BYTES // 2)
 

@@ -154,9 +154,10 @@ def _is_size_field(field: Field) -> bool:
 
 
 def _within(end: bytes, steps: Sequence[_Step]) -> Callable[[_Input], ProducerRecord]:
-    """Returns a parser that first reads up to the record delimiter `end`, and then applies `steps` to those bytes.
+    """Returns a function that parses one record in two stages: it reads up to the record delimiter `end`, and then
+    parses those bytes with `steps`.
 
-    So a malformed record cannot consume a part of the next one.
+    This keeps a malformed record from consuming part of the next record.
     """
 
     def record(taken: _Input) -> ProducerRecord:

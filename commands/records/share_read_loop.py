@@ -70,10 +70,10 @@ class ShareReadLoop(ReadLoop):
         self._cluster = client
 
     def _next(self, timeout_s: float) -> Records | None:
-        """Returns the next acquired records, or None.
+        """Returns the next records from the share group, or None if there are none.
 
-        New records are acquired only if `timeout_s` is above zero. Before such a call, `ReadLoop` has flushed the
-        earlier records to the output.
+        With a `timeout_s` of zero, only records that were already fetched are returned. `ReadLoop` flushes its output
+        before it passes a higher timeout, which may acquire new records.
         """
         if not self._found and timeout_s:
             left = RECORDS_MAX if self._maximum is None else self._maximum - self.count
@@ -153,10 +153,10 @@ class ShareReadLoop(ReadLoop):
 
 
 def ensure_share_group(client: Client, group: str, partitions: Collection[TopicPartition], where: OffsetSpec) -> None:
-    """Creates the share group if it is missing, and sets its start offset to `where` in each partition that has none.
+    """Creates the share group if it is missing, and makes it start at `where` in partitions without a start offset.
 
-    Otherwise the group would start at the end of these partitions and skip their records, for example in a recreated
-    topic.
+    By default, a group would start at the end of such a partition and skip the existing records. This matters for a
+    recreated topic, for example.
     """
     found = find_group(client, group)
     if found is not None and found.type != SHARE:
@@ -181,7 +181,7 @@ def ensure_share_group(client: Client, group: str, partitions: Collection[TopicP
 
 
 def _has_own_start(client: Client, group: str) -> bool:
-    """Whether the group's settings say where it starts in a new partition."""
+    """Whether the group has share.auto.offset.reset configured. False if the user may not read the group's settings."""
     resource = Resource(GROUP, group)
     try:
         entries = describe_configs(client, [resource], keys=["share.auto.offset.reset"])[resource]

@@ -40,9 +40,10 @@ class SizeLimits:
         return _JAVA_BATCH_BYTES if limit is None else max(limit, 1)
 
     def check(self, topic: str, record: ProducerRecord) -> bool:
-        """Checks a record against the topic's size limit, and raises ClientError if it is certainly too large.
+        """Checks a record's size against the topic's max.message.bytes.
 
-        Returns True if the record might be too large, which only the broker can decide.
+        Returns False if the record fits, and raises ClientError if it is too large. Returns True if only the broker can
+        tell, for example because the record will be compressed.
         """
         size = len(record.value or b"") + len(record.key or b"")
         for name, value in record.headers:

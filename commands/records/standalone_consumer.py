@@ -172,7 +172,10 @@ def _fetch_config(settings: Mapping[str, Any]) -> FetchConfig:
 
 
 def _choice(settings: Mapping[str, Any], key: str, choices: Mapping[str, T]) -> T:
-    """Returns the choice that a setting names. The first is the default."""
+    """Looks up the value of the setting `key` in `choices`, and returns the result.
+
+    If the setting is absent, the first choice applies. Raises ClientError if the value is not among the choices.
+    """
     text = settings.get(key, next(iter(choices)))
     if text not in choices:
         raise ClientError(f"{key}={escape(text)} must be one of {', '.join(choices)}")

@@ -24,9 +24,10 @@ def lookahead_of(partition_count: int) -> int:
 
 
 class TimeStart:
-    """Skips each partition's records until the first one at or after a start time.
+    """Skips each partition's records until the first record with a timestamp at or after `since_ms`.
 
-    The broker's offset for that time is not enough, because it can be the offset of a transaction marker.
+    Starting at the offset that the broker returns for that time is not enough. The offset may belong to a transaction
+    marker, and the records after the marker may be older.
     """
 
     def __init__(self, since_ms: int) -> None:
@@ -45,10 +46,11 @@ class TimeStart:
 
 class TimeRange:
     def __init__(self, since_ms: int | None, until_ms: int, lookahead_bytes: float) -> None:
-        """Selects records from `since_ms` up to, but not including, `until_ms`.
+        """Selects the records with `since_ms` <= timestamp < `until_ms`.
 
-        Once a partition has had a record past `until_ms`, reading it stops after `lookahead_bytes` without a record in
-        the range. With 0, it stops at that first record.
+        Timestamps can be out of order, so reading continues after a partition's first record that is too late. It stops
+        once `lookahead_bytes` have been read without finding a record in the range. If `lookahead_bytes` is 0, it stops
+        at once.
         """
         self.until_ms = until_ms
         self._since_ms = -(1 << 63) if since_ms is None else since_ms
@@ -64,7 +66,9 @@ class TimeRange:
         """
 
     def select(self, records: Records, log_end: int | None) -> tuple[Records, bool]:
-        """Returns those of `records` that are in the time range, and whether to stop reading their partition."""
+        """Filters `records` by the time range. Returns the matching records, and whether to stop reading their
+        partition.
+        """
         where, times = records.partition, records.timestamps()
         if max(times) >= self.until_ms:
             self._skipped_bytes.setdefault(where, 0)

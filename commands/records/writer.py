@@ -100,14 +100,15 @@ class Writer:
             raise RecordRejectedError(escape(str(RefusedError(error.code(), text, "write", topic=topic))))
 
     def poll(self, timeout_s: float) -> None:
-        """Waits for outcomes of records, for at most this long."""
+        """Runs the delivery callbacks of finished records. Waits up to `timeout_s` if there are none yet."""
         with self._translate_errors():
             self._producer.poll(min(timeout_s, SLICE_S))
 
     def flush(self, *, is_stopping: bool = False) -> None:
-        """Waits for the outcome of every record. A signal discards the pending ones, which are then not written.
+        """Waits until every queued record is written or has failed. SIGINT or SIGTERM discards the remaining records.
 
-        `is_stopping` means that a signal has already ended the input.
+        Set `is_stopping` if the user has already interrupted the input. A long wait then prints why the command is
+        still running.
         """
         for each in (signal.SIGINT, signal.SIGTERM):
             if signal.getsignal(each) is not signal.SIG_IGN:
@@ -152,10 +153,10 @@ class Writer:
             warn(error)
 
     def _drop_refused(self) -> None:
-        """Discards the pending records after an authentication failure, as Java's producer does.
+        """Discards the queued records after an authentication failure, as Java's producer does.
 
-        librdkafka would retry the records until they time out. They are kept, though, if the producer has already
-        written a record, because other brokers may then still accept the login.
+        Otherwise librdkafka would retry them until they time out. If the producer has written a record before, nothing
+        is discarded, because other brokers may still accept the login.
         """
         if self._is_refused and not self._has_written:
             self._is_refused = False

@@ -169,11 +169,12 @@ class SchemaCopy:
                 yield f"{subject} has the mode {mode} in the destination"
 
     def _changed_settings(self) -> dict[str | None, dict[str, Any]]:
-        """Returns the settings that must change in the destination registry, by subject or context.
+        """Returns the settings to change in the destination registry, by subject or context. The key None is the
+        default context.
 
-        A context's default settings are normally copied to the context itself. But that would affect any subjects that
-        exist only in the destination. If the context has such subjects, the defaults are set on each copied subject
-        instead.
+        A context's default settings are normally set on the context. But the destination may have subjects in that
+        context that the source lacks, and these must not be affected. In that case, the defaults are set on each copied
+        subject instead.
         """
         source = self.source.registry
         destination = self._destination.registry

@@ -48,9 +48,10 @@ def require_references(file: str, definition: Definition) -> None:
 
 class ImportRegistrar:
     def __init__(self, registry: Registry, folders: Sequence[str], subject: str, given: Sequence[Reference]) -> None:
-        """Prepares to read imports from `folders`, and to register them in the context of `subject`.
+        """Prepares to register the files that a .proto file imports.
 
-        An import that already has a reference in `given` is taken from the registry instead of from a file.
+        The files are searched for in `folders`, and registered in the same registry context as `subject`. `given` has
+        the references that the user supplied. Those imports are fetched from the registry, not read from files.
         """
         self._registry = registry
         self._folders = folders

@@ -75,7 +75,9 @@ def registry_of(options: argparse.Namespace, timeout_s: float = 30.0, *, is_dry_
 
 
 def _check_guess(registry: Registry, options: argparse.Namespace) -> None:
-    """Raises ClientError if the registry at the default port belongs to another cluster."""
+    """Raises ClientError if `registry`, whose URL was only guessed from the default port, serves another Kafka
+    cluster.
+    """
     try:
         theirs = registry.cluster_id()
         with client_of(options, Settings(contact_timeout_s=CHECK_S)) as client:

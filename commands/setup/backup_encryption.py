@@ -32,10 +32,10 @@ def apply_option(
     options: argparse.Namespace,
     given: GivenSecret | None = None,
 ) -> ClusterKey:
-    """Applies --encrypt-backup, and returns the cluster key with the secret for its backup URL.
+    """Returns the cluster key with a secret for encrypting its backup, if --encrypt-backup was given.
 
-    The key keeps its secret if the backup at that URL already uses it. Otherwise the key gets the secret in `given`, or
-    a new random one.
+    If the backup is already encrypted, the key keeps its secret. Otherwise the key gets the secret that the user
+    supplied (`given`), or a new random one.
     """
     if not options.encrypt_backup:
         return key
@@ -62,9 +62,10 @@ def apply_option(
 
 
 def check_change(setup: NodeSetup, old_key: ClusterKey) -> None:
-    """Checks that a cluster that has run with `old_key` can change to the new backup secret.
+    """Checks that the cluster can switch from the backup secret in `old_key` to the secret in `setup.key`.
 
-    Replacing a secret needs confirmation. Turning encryption on requires that all nodes support it.
+    If an existing secret is replaced, the plan asks for confirmation. If the backup was unencrypted so far, all nodes
+    must support encryption, or SetupError is raised.
     """
     if setup.key.backup_secret == old_key.backup_secret:
         return

@@ -60,9 +60,10 @@ def read_store_state(installation: Installation, key: ClusterKey, known: Sequenc
 
 
 def follow_markers(installation: Installation, key: ClusterKey, known: Sequence[ClusterKey]) -> Iterator[ClusterKey]:
-    """Follows the "backup has moved" markers from the backup of `key`, and yields a cluster key for each new URL.
+    """Yields a cluster key for each URL that the backup has moved to, in order, starting from the backup of `key`.
 
-    The `known` keys supply the secrets and credentials for these URLs. The chain ends at a marker that cannot be read.
+    Each former backup has a marker that names the next URL. The iteration ends at a missing or unreadable marker. The
+    secret and credentials for a URL come from the `known` key with that URL, if there is one.
     """
     seen = {key.backup_url}
     with suppress(SetupError):
@@ -92,9 +93,10 @@ def list_left_backups(installation: Installation, key: ClusterKey, known: Sequen
 
 
 def record_move(installation: Installation, key: ClusterKey, left: Sequence[ClusterKey]) -> None:
-    """Writes a "backup has moved" marker, which names the backup URL of `key`, into each former backup in `left`.
+    """Records that the backup has moved to the URL in `key`.
 
-    The backup of `key` is now the current one, so its own marker is removed.
+    `left` has a cluster key for each former backup. Each former backup gets a marker with the new URL. Any marker at
+    the new URL is removed.
     """
     for old in left:
         try:

@@ -180,10 +180,10 @@ def read_latest_point(installation: Installation, key: ClusterKey) -> PointHeade
 
 
 def plan_folder_access(plan: Plan, installation: Installation, key: ClusterKey) -> None:
-    """Checks that the service user can write to the folder of a `file://` backup.
+    """Makes sure that the service user can write to the folder of a `file://` backup.
 
-    If not, and the folder is empty, a step that changes its owner is added to the plan. A folder with contents raises
-    SetupError instead.
+    If the folder is unwritable and empty, a step that changes its owner is added to the plan. If it is unwritable and
+    has contents, SetupError is raised.
     """
     folder = find_folder(key)
     user_id = choose_user_id(installation, key.user_id)

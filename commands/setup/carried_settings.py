@@ -95,9 +95,10 @@ class SettingsPlanner:
         return overrides
 
     def plan_rejoin(self, reported: Mapping[int, ClusterSettings]) -> ClusterSettings:
-        """Plans the settings of a node that returns to its cluster.
+        """Returns the keys to set in the server.properties of a node that rejoins its cluster.
 
-        Conflicts among the other nodes' settings only cause warnings, because the cluster may be waiting for this node.
+        `reported` has the other nodes' settings, by node id. If these settings conflict, there is only a warning,
+        because the cluster may be unavailable until this node is back.
         """
         if self._present:
             return self._keep_file(reported)

@@ -48,12 +48,14 @@ class RequestedAccess(NamedTuple):
     monitors: bool = False
     registers_schemas: bool = False
     dead_letters: bool = True
-    """Whether the client may get access to dead letter topics named `dlq.NAME.*`.
+    """Whether the client may be given access to the dead letter topics `dlq.NAME.*`, where NAME is the client's name.
 
     False if that prefix is already in use.
     """
     updates_folder: bool = False
-    """Whether `--update-settings` is updating an older settings folder, whose client lacks dead letter ACLs."""
+    """Whether `--update-settings` is updating a client that an older release created without ACLs for dead letter
+    topics.
+    """
 
 
 def choose_rules(name: str, present: Set[Rule], requested: RequestedAccess, *, is_new: bool) -> set[Rule]:
@@ -87,9 +89,9 @@ def choose_rules(name: str, present: Set[Rule], requested: RequestedAccess, *, i
 
 
 def find_schema_denials(acls: Mapping[Pattern, Iterable[Entry]], name: str, rules: Set[Rule]) -> dict[str, set[Rule]]:
-    """Returns the deny ACLs that keep the client `name` from registering schemas.
+    """Returns the deny ACLs that keep the user `name` from registering schemas, grouped by the user that they name.
 
-    The result's keys are the users that the ACLs apply to: `name` or the wildcard `*`.
+    The possible keys are `name` and the wildcard `*`. `rules` are the ACLs of `name`.
     """
     by_user = {name: rules, WILDCARD: find_rules(acls, WILDCARD)}
     return {user: found for user, own in by_user.items() if (found := set(filter(_denies_registering, own)))}

@@ -104,9 +104,11 @@ class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
         }
 
     def revision_of(self, part: str) -> int:
-        """Returns the revision of one part of the key, such as its CA or its backup.
+        """Returns the revision of one part of the cluster key, such as its CA or its backup. A higher revision is
+        newer.
 
-        The result is 0 if the part has never been set, or if it is the CA of a key from an older release.
+        Returns 0 for a part that has never been set. Keys from older releases have no revision for the CA, which also
+        gives 0.
         """
         is_set = part in self.watch_variables or (part in (BACKUP, CREDENTIALS) and self.backup_url is not None)
         return self.revisions.get(part, self.settings_revision if is_set else 0)
@@ -170,7 +172,9 @@ def renew_revisions(key: ClusterKey, *parts: str) -> ClusterKey:
 
 
 def count_revision(old: ClusterKey, new: ClusterKey) -> ClusterKey:
-    """Returns the key `new` with a higher revision for each part (such as the CA) that has changed since `old`."""
+    """Compares two cluster keys, and returns `new` with a higher revision number for each changed part, such as the
+    CA.
+    """
     return renew_revisions(new, *(part for part, value in new.parts.items() if value != old.parts.get(part)))
 
 

@@ -99,9 +99,10 @@ def read_header(text: str) -> str:
 
 
 def update_header(text: str) -> str:
-    """Returns a generated file's text with this release's header.
+    """Returns a generated file's text with its header comment replaced by this release's header.
 
-    A header from a newer release is kept. Otherwise that release would later apply its default changes a second time.
+    The header records which changes of default values the file has already had. A header from a newer release is
+    therefore kept, or that release would apply its changes a second time.
     """
     return text if read_revision(text) > len(DEFAULT_CHANGES) else set_header(text, format_header())
 

@@ -88,13 +88,13 @@ def plan_settings(
     *,
     is_upgrade: bool = False,
 ) -> list[FileChange]:
-    """Plans the changes to one settings file, and creates the file if it is missing.
+    """Plans the changes to one generated settings file. A missing file is created.
 
-    `before` and `after` are the generated settings without and with the command's change.
+    `before` has the settings that would be generated for the host's old state, and `after` those for its new state.
+    Only the keys that differ between them are written to an existing file. This keeps the user's edits to other keys.
 
-    In an existing file, only the keys that differ between the two are changed, so the user's edits to other keys are
-    kept. `overrides` are always applied, and a value of None removes the key. With `is_upgrade`, defaults that have
-    changed since the file was written are applied too.
+    `overrides` are always written, and a value of None removes the key. With `is_upgrade`, the file also gets the
+    default values that have changed since it was written.
     """
     form = _FORMATS[file.suffix]
     if not file.exists():

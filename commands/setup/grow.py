@@ -82,7 +82,10 @@ def _find_state_folder() -> Path:
 
 
 def _plan_local_node(local: NodeSetup, cluster: Membership) -> bool:
-    """Plans new replication defaults and addresses for this machine's node. Returns whether the node must restart."""
+    """Plans to update this machine's node with higher default replication factors and the cluster's current addresses.
+
+    Returns whether the node must restart.
+    """
     member = find_own_member(local.node, cluster)
     keys = HostKeys(local.installation)
     key = keys.choose()

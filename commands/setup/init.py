@@ -236,9 +236,10 @@ def _wait_for_replicas(setup: NodeSetup) -> None:
 
 
 def _set_users(setup: NodeSetup) -> None:
-    """Sets the built-in users' passwords to the values derived from the cluster key, unless an earlier run did so.
+    """Sets the passwords of the built-in users, which are derived from the cluster key.
 
-    A password that has changed since then is kept with a warning, because it may have been replaced after a leak.
+    If an earlier run has set them, they are only checked. A password that no longer works causes a warning but is not
+    reset, because somebody may have replaced it after a leak.
     """
     installation, key = setup.installation, setup.key
     address, ca = Address(setup.node.host, setup.node.ports.clients), read_client_ca(installation)

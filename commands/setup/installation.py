@@ -87,8 +87,8 @@ class Installation:
     def read_applied_key(self) -> ClusterKey | None:
         """Returns the cluster key that the node's files were generated from, or None if that is unknown.
 
-        The key is stored in a hidden file, which `rm *` leaves behind. So it may belong to an earlier cluster, and is
-        ignored unless server.properties has the same cluster id.
+        The key is read from a hidden file. That file survives `rm *`, and so may be left over from an earlier cluster.
+        It is used only if server.properties has the same cluster id.
         """
         if not (self.applied_key.exists() and self.server_settings.exists()):
             return None
@@ -96,10 +96,10 @@ class Installation:
         return key if read_properties(str(self.server_settings)).get(CLUSTER_ID_KEY) == key.cluster_id else None
 
     def read_key_in_use(self) -> ClusterKey:
-        """Returns the cluster key with which to connect to the local node.
+        """Returns the cluster key to use for connecting to the local node.
 
-        This is cluster.key if the node trusts that key's CA. Otherwise it is the key that the node's files were
-        generated from, if known.
+        This is normally the key in cluster.key. If the node does not trust that key's CA, the key from which the node's
+        files were generated is preferred.
         """
         key = read_key(self.key)
         return key if self.trusts(key) else self.read_applied_key() or key
@@ -182,7 +182,7 @@ def make_folder(folder: Path, mode: int) -> None:
 
 
 def write_file(file: Path, content: bytes, mode: int, owner: tuple[int, int] | None = None) -> None:
-    """Replaces a file atomically and durably. The content is never readable by anyone whom `mode` excludes."""
+    """Replaces a file atomically and durably. The temporary file is private until it has its final owner and `mode`."""
     temporary = file.with_name(f".{file.name}.tmp")
     temporary.unlink(missing_ok=True)
     with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, PRIVATE), "wb") as stream:

@@ -142,9 +142,10 @@ def _check_same_history(setup: NodeSetup, cluster: Membership, directories: LogD
 def _update_key(
     setup: NodeSetup, cluster: Membership, keys: HostKeys, options: argparse.Namespace, *, has_data: bool
 ) -> tuple[ClusterKey, bool]:
-    """Returns the cluster key with the running cluster's addresses and backup, and whether the user must save it again.
+    """Updates the cluster key with the addresses and the backup that the running cluster uses, since a saved key may be
+    outdated.
 
-    The running cluster's values are newer than those of a saved key.
+    Returns the updated key, and whether the user must save a new copy of it.
     """
     node = setup.node
     running = [read_reported(each.settings) for each in cluster.serving]

@@ -29,10 +29,11 @@ def plan_key_file(file: Path, key: ClusterKey, present: ClusterKey | None) -> li
 def plan_key_files(
     installation: Installation, key: ClusterKey, installed: ClusterKey | None
 ) -> tuple[list[FileChange], list[FileChange]]:
-    """Plans writing the cluster key, as two lists of changes: one to make before the generated files, and one after.
+    """Plans to write the cluster key. Returns the changes to make before the generated files are written, and the
+    changes to make afterwards.
 
-    The second list updates the hidden copy (`applied_key`) that records which key the files were generated from. It
-    comes last, so that a later run can detect an interrupted one and finish it.
+    The first list writes cluster.key. The second writes the hidden copy that shows which key the files were generated
+    from. If the command is interrupted in between, the next run sees that the two differ, and finishes the work.
     """
 
     def record(content: ClusterKey) -> list[FileChange]:
@@ -48,12 +49,13 @@ def plan_key_files(
 def choose_node_variables(
     installation: Installation, key: ClusterKey, before: Sequence[ClusterKey]
 ) -> dict[str, str | None]:
-    """Returns the variables to overwrite in node.env. A value of None removes the variable.
+    """Returns the variables to write to node.env for the cluster key `key`. A value of None removes the variable.
 
-    `before` has the host's previous cluster keys. A variable that still has its value from one of them is updated.
+    `before` has the host's previous cluster keys. A variable whose value matches one of these keys has not been edited
+    by the user, so it is updated.
 
-    If the user has edited the backup secret, the edit is overwritten, because the saved key could not restore a backup
-    with another secret. Edited credentials are kept until the backup's URL or secret changes.
+    Credentials that the user has edited are kept until the backup's URL or secret changes. An edited backup secret is
+    always overwritten. Otherwise the saved cluster key could not decrypt the backup.
     """
     present = read_settings(installation.node_variables)
     names = {name for each in before for name, value in each.node_variables.items() if present.get(name) == value}
@@ -67,8 +69,8 @@ def choose_node_variables(
 def find_unapplied_variables(installation: Installation, old: ClusterKey, key: ClusterKey) -> list[str]:
     """Returns a warning for each variable of the cluster key that is missing or different in node.env or watch.env.
 
-    This is for a host with no record of the key that its files were generated from. There, a difference may come from a
-    user's edit or from an overwritten cluster.key, so the files are not changed.
+    Call this if it is unknown which key the host's files were generated from. A difference could then mean that the
+    user edited the file, or that cluster.key was overwritten. So the files are left as they are.
     """
     files = [(installation.watch_variables, old.watch_variables, key.watch_variables)]
     if old.backup == key.backup:

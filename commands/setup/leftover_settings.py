@@ -29,9 +29,10 @@ _ALL: Final = "*"
 
 
 def plan_removal(setup: NodeSetup, directories: LogDirectories, *, is_new_member: bool = False) -> None:
-    """Plans the removal of dynamic settings or cordons that an earlier node or disk has left behind.
+    """Plans to remove the dynamic settings that a former node with this id, or a former disk at this path, has left.
 
-    The step must follow the node's start. A disk that was already formatted keeps its cordon.
+    For a disk, this means its cordon, the setting that keeps new replicas off it. Only a disk that is yet to be
+    formatted loses its cordon. Add this step after the step that starts the node.
     """
     if is_new_member and not directories.formatted:
         text = f"Remove any settings that an earlier node {setup.node.id} has left"
@@ -42,10 +43,10 @@ def plan_removal(setup: NodeSetup, directories: LogDirectories, *, is_new_member
 
 
 def warn_of_cordon(setup: NodeSetup) -> None:
-    """Warns if the node or one of its log directories is cordoned.
+    """Warns if the node or one of its log directories is cordoned, and so gets no new replicas.
 
-    The cordon is not removed, because it may be intended: on a repeated run, the command cannot tell whether the disk
-    is new or decommissioned.
+    The cordon is not removed. When the command is run again, it cannot tell a new disk from a disk that was
+    decommissioned on purpose.
     """
     node_id = setup.node.id
     try:

@@ -79,10 +79,10 @@ def has_partitions(directory: Path) -> bool:
 
 
 def ask_about_empty(plan: Plan, directories: LogDirectories) -> None:
-    """Makes the plan ask for confirmation before it formats an empty log directory, which may be an unmounted disk.
+    """Makes the plan ask for confirmation before it formats an empty log directory, whose disk may just be unmounted.
 
-    There is no question if the node has only one directory, because the user runs the command to replace exactly that
-    directory.
+    A node with a single log directory gets no question. There, replacing that directory is the reason why the user runs
+    the command.
     """
     if directories.unformatted and len(directories.formatted) + len(directories.unformatted) > 1:
         plan.ask(

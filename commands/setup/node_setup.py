@@ -87,7 +87,7 @@ class WantedFiles(NamedTuple):
 
 
 class PlannedFiles(NamedTuple):
-    """The consequences of a plan's file changes for the later steps that start the node and its watcher."""
+    """What has to happen after a plan has changed the node's files: a restart, and tests of new alert receivers."""
 
     needs_restart: bool
     new_receivers: Mapping[str, str]
@@ -264,8 +264,8 @@ class NodeSetup:
     def plan_format(self, directories: LogDirectories, *, founds_cluster: bool = False) -> None:
         """Plans to format the unformatted log directories.
 
-        A running node is stopped for this only if its metadata directory has to be formatted. Otherwise the caller must
-        request a restart with `WantedFiles.forces_restart`.
+        If the metadata directory is among them, the plan stops a running node first. Other directories are formatted
+        while the node runs. The caller must then request a restart with `WantedFiles.forces_restart`.
         """
         installation = self.installation
         words = [f"--cluster-id={self.key.cluster_id}", f"--config={installation.server_settings}"]
@@ -300,12 +300,12 @@ class NodeSetup:
             self.installation.give_to_service(each)
 
     def plan_start(self, files: PlannedFiles, *, has_new_data: bool) -> None:
-        """Plans to start the node, to restart it if needed, or to check that it is ready.
+        """Plans to start the node, to restart it if its files have changed, or else just to check that it is ready.
 
-        `has_new_data` says that an earlier step stops the node and fills its directories (`plan_new_data`).
+        Set `has_new_data` if an earlier step stops the node and fills its directories (`plan_new_data`).
 
-        Before a restart, the step waits until the node can stop without an outage. It does not wait if the quorum
-        depends on this node, because an outage is then unavoidable.
+        A restart waits until the node can stop without an outage. If the quorum needs this node, an outage is
+        unavoidable, so the restart does not wait.
         """
         if has_new_data or not self.was_running:
             self.plan.add(f"Start node {self.node.id}", self.start_and_wait)
@@ -348,9 +348,10 @@ class NodeSetup:
         self.installation.restart_marker.unlink(missing_ok=True)
 
     def start_before_others(self) -> list[str]:
-        """Starts a node that cannot become ready until the same change is made on other hosts.
+        """Starts the node during a change that every host has to make, such as a new cluster key.
 
-        Returns the controllers that do not respond yet. If there are none, the node is ready.
+        Returns the addresses of the controllers that do not respond yet. If all respond, waits until the node is ready,
+        and returns an empty list.
         """
         self.start()
         missing = self._find_missing(self.key.controllers)
@@ -359,13 +360,13 @@ class NodeSetup:
         return missing
 
     def wait_unless_quorum_is_down(self, required: Sequence[str] = ()) -> list[str]:
-        """Waits until the started node is ready, and returns an empty list.
+        """Waits until the started node is ready, unless it cannot become ready yet.
 
-        The node cannot become ready without a quorum, or while a controller in `required` is down. In these cases, the
-        method does not wait, and returns the addresses of the controllers that are down.
+        Returns an empty list once the node is ready. If the quorum has no leader, or a controller in `required` is
+        down, returns the addresses of the controllers that are down instead.
 
-        The responding controllers are asked whether the quorum has a leader. Counting them would not work, because the
-        cluster key may list replaced machines, and lack machines that joined later.
+        Counting the controllers that respond would not show whether there is a quorum, because the cluster key's list
+        of controllers may be outdated. So they are asked whether they have a leader.
         """
         controllers = {*self.key.controllers, *required}
         missing = self._find_missing(controllers)
@@ -438,10 +439,9 @@ class NodeSetup:
 
 
 def _affects(changes: Sequence[FileChange], files: Sequence[Path]) -> bool:
-    """Whether the changes require a restart of the service that reads `files`.
+    """Whether the service that reads `files` must restart because of the `changes`.
 
-    A change of only controller.quorum.bootstrap.servers does not, since a running node learns addresses from the
-    quorum.
+    Changes to controller.quorum.bootstrap.servers are ignored, because a running node learns addresses from the quorum.
     """
     relevant = [each for each in changes if each.file in files]
     return any(each.values is None or each.values.keys() - {"controller.quorum.bootstrap.servers"} for each in relevant)

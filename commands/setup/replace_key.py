@@ -135,10 +135,10 @@ def _plan_client_folders(
 
 
 def _end_tokens(setup: NodeSetup, missing: list[str]) -> None:
-    """Revokes all delegation tokens, by storing the built-in users' passwords again.
+    """Revokes all delegation tokens, which is a side effect of storing the built-in users' passwords again.
 
-    `missing` lists the controllers that do not respond to the new cluster key yet. If there are any, nothing is done,
-    because the old key can still create tokens until the last node has restarted.
+    Does nothing if `missing` lists controllers that do not accept the new cluster key yet. Until every node has
+    restarted, the old key could create new tokens anyway.
     """
     if not missing:
         with setup.connect() as client:

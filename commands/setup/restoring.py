@@ -97,9 +97,9 @@ def replace_outdated_key(installation: Installation, key: ClusterKey, own: Clust
 def choose_point(
     installation: Installation, data: Path, key: ClusterKey, saved: ClusterKey, options: argparse.Namespace
 ) -> PointHeader | None:
-    """Returns the backup point to restore, or None if an interrupted command has already restored the data.
+    """Returns the header of the backup point to restore, or None if an interrupted run has already restored the data.
 
-    The addresses in `saved` are probed, to make sure that the lost cluster is not running.
+    Raises SetupError if a node of the supposedly lost cluster responds at one of the addresses in the key `saved`.
     """
     has_begun = (data / RESTORE_IN_PROGRESS).exists()
     if not has_begun:

@@ -36,10 +36,10 @@ def _store_retention(setup: NodeSetup, value: str) -> None:
 
 
 def describe_hold(setup: NodeSetup) -> list[str]:
-    """Returns summary lines that warn if retention is suspended because the data's former settings are unknown.
+    """Returns a warning for the command's summary if the node has suspended retention, and otherwise no lines.
 
-    This asks the running node instead of reading its file, because a cluster-wide retention setting ends the
-    suspension.
+    Retention is suspended if the node has data whose former retention settings are unknown. Setting a cluster-wide
+    retention ends the suspension without changing server.properties, so the running node is asked.
     """
     with setup.connect() as client:
         if not is_held(read_broker_settings(client, setup.node.id)):

@@ -68,10 +68,10 @@ def _read_pending_choice(installation: Installation) -> HistoryChoice | None:
 
 
 def _list_awaited(choice: HistoryChoice | None) -> list[str]:
-    """Returns the address of the controller that this node must wait for after `keep-history`, if any.
+    """Returns the address of the controller that this node needs in order to start after `keep-history`, as a list.
 
-    `keep-history` chooses one controller's metadata log as the valid one. The node then needs that controller, and not
-    just any majority. The cluster key may lack that controller's address, so it is taken from `choice`.
+    `keep-history` declares one controller's metadata log to be the valid one. A majority without that controller is not
+    enough for the node. The list is empty if the node waits for no particular controller.
     """
     if choice is None or CONTROLLER not in choice.awaited_addresses:
         return []

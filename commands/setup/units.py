@@ -34,9 +34,9 @@ _READ_ONLY_FOLDERS: Final = ("/usr", "/etc", "/boot", "/efi")
 """The folders that systemd makes read-only under ProtectSystem=full."""
 _PRIVILEGED_PORTS: Final = range(1, 1024)
 _SYSTEM_USER_IDS: Final = range(892, 500, -1)
-"""The user ids to try for the service user.
+"""The user ids to try for the service user, who should have the same id on all hosts.
 
-Distributions count their own users up from 100 and down from 999, so these are likely free on the other hosts too.
+These ids are likely to be free everywhere, because distributions assign ids upward from 100 or downward from 999.
 """
 
 

@@ -23,9 +23,10 @@ from protocol.internal_topics import REGISTRY_GROUP_ID, SCHEMAS_TOPIC
 from protocol.sasl.scram import SCRAM_SHA_512
 
 _SERIALS: Final = range(1, 800)
-"""The valid range for a cluster key's serial, which is encoded in the SCRAM iteration count of the built-in users.
+"""The possible serial numbers of a cluster key.
 
-An iteration count that decodes to a serial outside this range, such as 5000 or 8192, was set by hand.
+The setup commands encode the serial number in the SCRAM iteration count of the built-in users. If a count such as 5000
+or 8192 decodes to a number outside this range, somebody has set that password by hand.
 """
 BUILT_IN_USERS: Final = (ADMIN_USER, REGISTRY_USER)
 SCHEMAS: Final = Pattern(ResourceType.TOPIC, SCHEMAS_TOPIC, PatternType.LITERAL)

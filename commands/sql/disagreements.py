@@ -45,11 +45,11 @@ def of_branch_aliases(branch: History, newest_union: FieldType, usage: FieldUsag
 
 
 def of_logical_types(writer: FieldType, reader: FieldType, chosen: FieldType, usage: FieldUsage) -> list[str]:
-    """Returns a warning if a field's Avro logical type has changed so that readers disagree about old values.
+    """Returns a warning if Java and fastavro would read a field's old values differently, because its Avro logical type
+    has changed.
 
-    Java applies the reader's logical type to the stored number or bytes, and fastavro the writer's.
-
-    `chosen` is the type that the query gets.
+    Java interprets the stored number or bytes with the reader's logical type, and fastavro with the writer's. `chosen`
+    is the type that the SQL query sees.
     """
     if (writer.logical_type, writer.scale) == (reader.logical_type, reader.scale) or not _is_used(usage):
         return []
@@ -69,7 +69,7 @@ def _describe(type_: FieldType) -> str:
 def _is_used(usage: FieldUsage, *names: str) -> bool:
     """Whether the query may use the field that `usage` describes.
 
-    If `names` are given, whether it may use any of these nested fields of that field.
+    If `names` are given, checks the nested fields with these names instead, and returns True if any may be used.
     """
     if not names and not usage.path:
         return usage.query.has_all or bool(usage.query.names)

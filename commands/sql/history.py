@@ -26,10 +26,10 @@ def branches_of(type_: FieldType) -> Mapping[str, FieldType]:
 
 
 class _summary(Generic[T]):
-    """A decorator for a cached `History` property whose value builds on the same property of the next newer version.
+    """A decorator like `cached_property`, for a `History` value that covers this schema version and all newer ones.
 
-    The decorated method receives the newer version's value, or None in the newest version. The values are computed in a
-    loop, because a subject can have more versions than Python's recursion limit allows.
+    The decorated method gets the value of the next newer version as its argument, or None in the newest version. The
+    values are computed in a loop, because a subject can have more versions than Python's recursion limit allows.
     """
 
     def __init__(self, compute: Callable[[History, T | None], T]) -> None:
@@ -49,7 +49,7 @@ class _summary(Generic[T]):
 
 class Default(NamedTuple):
     source: History
-    """The field's history, starting at the schema version that declares this default."""
+    """The field's type in the schema version that declares this default, with links to its types in newer versions."""
     value: Any
 
 
@@ -76,7 +76,7 @@ class History:
 
     @_summary
     def fields(self, later: RecordFields | None) -> RecordFields:
-        """The fields that this type has as a record, collected from this schema version and all later ones.
+        """The fields of this record type, merged from this schema version and all newer ones.
 
         Versions in which the type is not a record are skipped.
         """
@@ -85,9 +85,9 @@ class History:
 
     @_summary
     def elements(self, later: Mapping[Kind, History] | None) -> Mapping[Kind, History]:
-        """The history of this type's elements, from this schema version on.
+        """The element types of this array or map, in this schema version and all newer ones.
 
-        There is one entry for the versions in which the type is an array, and one for those in which it is a map.
+        The key Kind.ARRAY has the versions in which this type is an array, and Kind.MAP those in which it is a map.
         """
         later, kind = later or {}, self.type.kind
         if kind not in (Kind.ARRAY, Kind.MAP):
@@ -109,7 +109,9 @@ class History:
 
     @_summary
     def default(self, later: Default | None) -> Default | None:
-        """The field's most recent valid default, looking at this schema version and all later ones."""
+        """The field's default value in the newest schema version that has a valid one. Older versions than this one are
+        ignored.
+        """
         if later is None and self.type.load_default:
             with suppress(InvalidValueError):
                 return Default(self, self.type.load_default())
@@ -117,7 +119,7 @@ class History:
 
     @_summary
     def until_rename(self, later: History | None) -> History:
-        """Returns this field's history up to its next rename. Versions from the rename on are dropped."""
+        """The part of this field's history in which it keeps its present name. Versions after a rename are left out."""
         return History(self.type, later if later and later.name == self.name else None, self.name)
 
 
@@ -159,12 +161,11 @@ class RecordFields:
         return result
 
     def _match(self, members: Mapping[str, FieldType]) -> dict[str, int]:
-        """Matches the fields of an older schema version (`members`) with the fields of later versions. Returns the
-        field id for each name.
+        """Finds out which field of the newer schema versions each field in `members` has become.
 
-        The first of these rules that finds a later field applies: (1) it has the same Protobuf field number; (2) it has
-        the same name, and no field lists that name as an alias; (3) it lists the name as an Avro alias; (4) it has the
-        same name. So, as in Avro's specification, an alias wins over a new field that reuses the old name.
+        Returns the newer field's id by the old field's name. The rules are tried in this order: (1) the same Protobuf
+        field number; (2) the same name, unless a field lists that name as an alias; (3) an Avro alias; (4) the same
+        name. So, as in Avro's specification, a renamed field wins over a new field that reuses the old name.
         """
 
         def find_unchanged(name: str) -> int | None:
@@ -188,9 +189,9 @@ class RecordFields:
 
 
 class _Reader(NamedTuple):
-    """A union branch of a later schema version that can read values written as an older branch.
+    """A candidate for reading an old union branch's values: a branch in a newer schema version.
 
-    If several branches can, the tuple that sorts first is used.
+    The candidates are sorted, and the first is used.
     """
 
     version: int
@@ -228,10 +229,9 @@ class UnionBranches:
         return result
 
     def _find_reader(self, branch: FieldType, siblings: Mapping[str, FieldType]) -> History | None:
-        """Finds the union branch that reads values written as `branch`, in the nearest later schema version that has
-        such a branch.
+        """Finds the union branch in a newer schema version that can read values written as `branch`.
 
-        Returns that branch's history, or None.
+        The nearest version with such a branch wins. Returns the history of that newer branch, or None if there is none.
         """
         label = branch.label
         keys: list[tuple[str, ...]] = [("kind", branch.kind)]  # The branches of a JSON Schema have no names.

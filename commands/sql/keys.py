@@ -36,7 +36,9 @@ class _Operand(NamedTuple):
 
 
 def describe_quoted_keys(db: duckdb.DuckDBPyConnection, nodes: list[Node], topics: Collection[str]) -> Iterator[str]:
-    """Yields a warning for each topic whose keys have quotes, and are compared with text that has none."""
+    """Yields a warning for each topic whose keys are JSON strings (`"abc"`) that the query compares with plain text
+    (`abc`).
+    """
 
     @cache
     def has_keys(topic: str, *, quoted: bool) -> bool:

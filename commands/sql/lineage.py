@@ -176,10 +176,10 @@ def _is_lambda_of(node: Node, variable: str) -> bool:
 
 
 def _apply(node: Node, first: set[Access], others: list[Node]) -> set[Access]:
-    """Returns the columns and nested fields from which the result of a function call or operator comes.
+    """Returns the columns and nested fields whose values a function call or operator returns.
 
-    `first` holds the columns and fields from which the first argument comes, and `others` are the remaining arguments.
-    For example, if `first` is the column `a`, then `a->'b'` comes from the field `a.b`.
+    `first` has the columns and fields that supply the first argument, and `others` are the remaining arguments. For
+    example, for `a->'b'`, `first` is the column `a`, and the result is the field `a.b`.
     """
     text = literal_of(others[0]) if others else ""
     step = text if text and others[0]["literal"]["kind"] == "STRING" else ELEMENT

@@ -25,9 +25,9 @@ _INTERVAL: Final = FieldType(Kind.DURATION, scale=3)
 class Branch(NamedTuple):
     resolution: Resolution
     named: dict[str, Resolution]
-    """The names by which the query selects this union branch, such as `Sold` in `u.Sold`.
+    """The conversions for this union branch, by each name under which the query selects it.
 
-    Each name maps to the conversion that produces the struct field of that name.
+    For example, if the query has `u.Sold`, the entry `Sold` produces the struct field `Sold`.
     """
 
 
@@ -64,8 +64,9 @@ class Resolution:
 
     @cached_property
     def members(self) -> dict[str, Resolution]:
-        """The conversions for this value's parts: one for each field name of a record, or one under the key ELEMENT for
-        an array or a map.
+        """The conversions for the parts of this value.
+
+        A record has one for each field, by field name. An array or a map has a single one, under the key ELEMENT.
         """
         if self.type.kind is Kind.RECORD:
             return {each.name: each.resolution for each in self._fields}
@@ -76,10 +77,10 @@ class Resolution:
 
     @cached_property
     def branches(self) -> dict[str, Branch]:
-        """The conversion for each branch of the union, by its label in the writer's schema.
+        """The conversion for each branch of the union, by the branch's label in the writer's schema.
 
-        If the union is presented as a struct, or as the table's columns, the result also includes the branches that
-        exist only in the newest schema version.
+        A union may be shown as a struct or as the table's columns. In that case, branches that only the newest schema
+        version has are included too.
         """
         found = {label: self._branch(each) for label, each in self._history.branches.own.items()}
         if self.layout and (self.layout.is_struct or not self.path):
@@ -121,10 +122,10 @@ class Resolution:
         self.convert = convert_and_warn
 
     def _find_layout(self) -> UnionLayout | None:
-        """Returns how an Avro union field is presented to the query, or None if the field is not treated as a union.
+        """Returns how to present an Avro union field to the query, or None if the field is not a union.
 
-        If the query names a branch, a layout is needed even for schema versions in which a single type has replaced the
-        union.
+        The field also counts as a union if the query selects a branch of it by name. This covers schema versions in
+        which a single type has replaced the union.
         """
         is_union = self._history.is_ever_union
         if not is_union and (self._writer.kind is Kind.MAP or not self.usage.next_steps):

@@ -24,9 +24,7 @@ STALL_S: Final = 30.0
 class Ranges(NamedTuple):
     offsets: dict[TopicPartition, range]
     open_transactions: Offsets
-    """For each partition whose range is cut short by an open transaction, the offset at which that transaction
-    begins.
-    """
+    """The first offset of an open transaction, for each partition in which reading has to stop early at that offset."""
 
 
 def find_ranges(client: Client, topic: str, bounds: Bounds) -> Ranges:

@@ -55,10 +55,9 @@ _TEXT_TYPES: Final = {
 
 
 class _Subscripts(Enum):
-    """Whether the subscript `x[n]` counts from 0, as in JSON, or from 1, as in SQL lists, for the arrays inside a
-    field.
+    """Whether `x[n]` counts from 0 (as in JSON) or from 1 (as in SQL lists) for the arrays inside a field.
 
-    Inside nested unions and recursive records it counts from 0, because these were plain JSON up to release 0.6.0.
+    Nested unions and recursive records were plain JSON up to release 0.6.0, so arrays inside them still count from 0.
     """
 
     UNDECIDED = auto()
@@ -148,9 +147,9 @@ def add_value(shape: Shape, value: object, usage: Usage, depth: int = 0) -> None
 def add_schema(
     shape: Shape, field_: Resolution, usage: Usage, depth: int = 0, subscripts: _Subscripts = _Subscripts.UNDECIDED
 ) -> bool:
-    """Adds a schema's types to the shape.
+    """Adds the types that a schema declares for a field to the field's `shape`.
 
-    Returns True if the schema does not fix all types, in which case the caller must also inspect the values.
+    Returns True if the schema leaves some types open. The caller must then also inspect the values to find them.
     """
     type_, kind = field_.type, field_.type.kind
     shape.has_unused_default |= field_.is_json and field_.reader.load_default is not None
@@ -237,15 +236,18 @@ def _is_untyped_map(type_: FieldType) -> bool:
 
 
 def _is_unnamed_recursion(field_: Resolution, usage: Usage, depth: int) -> bool:
-    """Whether the field is a recursive record that the query does not step into by name, and so is not expanded."""
+    """Whether the field is a recursive record, and the query names none of its nested fields.
+
+    The nested fields of such a record are not expanded into typed columns.
+    """
     is_named = usage.spells_out(field_.path) and usage.steps_into(field_.path[-1]) and depth <= _RECURSION_DEPTH
     return field_.type.kind is Kind.RECORD and not is_named and _is_recursive(field_.type)
 
 
 def _is_recursive(record: FieldType) -> bool:
-    """Whether a record type is nested too deeply, or has too many nested fields, to be expanded into columns.
+    """Whether a record type is too large to expand into columns: it is nested too deeply, or has too many fields.
 
-    This is true of every recursive type.
+    Every recursive type counts as nested too deeply.
     """
     level = [record]
     for _ in range(_RECURSION_DEPTH):

@@ -21,9 +21,9 @@ from commands.sql.syntax import quote
 CHUNK_ROWS: Final = 120_000
 CHUNK_BYTES_MAX: Final = 16 << 20
 _CHUNKS_IN_MEMORY: Final = 64
-"""How many chunks of rows must fit into the memory limit.
+"""The memory limit is divided by this number to get the maximum size of a chunk of rows.
 
-This bounds the size of a chunk, because a query holds several copies of a chunk in each thread.
+Chunks must be small, because each thread of a query holds several copies of one.
 """
 _TEXT: Final = "coalesce(try(decode({0})), {0}::text)"
 _INTEGERS: Final = {

@@ -72,9 +72,9 @@ class Table:
         return True
 
     def publish(self) -> tuple[str, str]:
-        """Makes the values that were added so far visible to the query.
+        """Creates or updates the table's view, so that the query sees the values added so far.
 
-        Returns the view's SELECT statement, and the SQL for the stored rows that it selects from.
+        Returns the view's SELECT statement, and the SQL that follows FROM in that statement.
         """
         db, source = self._context.workspace.db, self.store.flush()
         counter = FieldCounter(db, source)

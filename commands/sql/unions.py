@@ -36,17 +36,17 @@ class UnionLayout:
         """
 
     def keeps_label(self, value: object) -> bool:
-        """Whether a union value keeps its JSON wrapper, as in `{"Sold": {...}}`, which names the branch.
+        """Whether to keep the JSON wrapper that names a union value's branch, as in `{"Sold": {"total": 5}}`.
 
-        The wrapper is dropped if the query names one of the value's fields directly.
+        The wrapper is dropped if the query skips the branch name to reach one of the value's fields, as in `u.total`.
         """
         return not isinstance(value, dict) or self._steps.isdisjoint(value)
 
     def find_names(self, branches: History) -> list[str]:
-        """Returns the names, as the query spells them, by which the query selects any of these branches.
+        """Returns the branch names that the query uses for this union, such as `Sold` for `u.Sold.total`.
 
-        Names are matched regardless of letter case. But if a record field and a branch have the same name apart from
-        case, the case must match.
+        The names are spelled as in the query, and letter case normally does not matter. But if the union has both a
+        branch `Sold` and a record field `sold`, only `Sold` selects the branch.
         """
         names = {}
         for step in sorted(self._steps):

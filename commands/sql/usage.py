@@ -70,9 +70,9 @@ class FieldUsage(NamedTuple):
 
     query: Usage
     accesses: set[Access]
-    """The references in the query that lead to this field or into it.
+    """The query's references to this field, or to fields nested in it.
 
-    In each, `steps` holds only the part of the path below this field.
+    Their `steps` are relative to this field: for the field `customer`, `customer.city` has the single step `city`.
     """
     path: tuple[str, ...] = ()
     """The field names on the path from the record's value to this field."""
@@ -136,7 +136,7 @@ def _find_references(node: Node) -> Iterator[list[str]]:
 
 
 def _find_sorted(node: Node) -> Iterator[Node]:
-    """Yields the expressions whose order matters to this node."""
+    """Yields the expressions that a syntax tree node sorts or compares by size, as in ORDER BY or `<`."""
     kind = str(node.get("type"))
     if "LESSTHAN" in kind or "GREATERTHAN" in kind or "BETWEEN" in kind or calls(node, _SORTING):
         yield from operands(node)
@@ -151,9 +151,9 @@ def _find_sorted(node: Node) -> Iterator[Node]:
 
 
 def _find_sources(expression: Node, aliases: dict[str, list[Node]]) -> Iterator[str]:
-    """Yields the column names whose values an expression may pass on unchanged.
+    """Yields the names of the columns whose values an expression may return unchanged, such as `a` for `first(a)`.
 
-    Each alias is removed from `aliases` when it is followed, which prevents endless recursion.
+    Aliases are followed. Each is removed from `aliases` when it is used, which prevents endless recursion.
     """
     kind = expression["class"]
     if kind == "STAR":

@@ -17,9 +17,7 @@ from schemas.field_types import FieldType
 VERSIONS_MAX: Final = 1000
 """The most versions of a subject that are considered, counting from the newest."""
 CANDIDATES_MAX: Final = 100
-"""How many later versions of a subject are tried, at most, to find the next one that is compatible with a given
-version.
-"""
+"""The most schema versions to try when searching a subject for the next compatible version."""
 _DELETED: Final = 0
 
 
@@ -38,9 +36,10 @@ class SchemaVersions:
         """The cached type histories, by subject and Protobuf message, and then by version number."""
 
     def find_history(self, schema_id: SchemaId, message: str | None) -> History:
-        """Returns the history of a schema's type through its later versions. Raises ClientError.
+        """Returns a schema's type, linked to its types in the newer versions of the subject. Raises ClientError.
 
-        A later version is skipped if it is incompatible with the previous version in the history.
+        Incompatible versions are skipped. For example, if version 2 is incompatible with version 1, version 3 is
+        compared with version 1 next.
         """
         writer = self._registry.schema(schema_id, self._subject)
         subject, number = self._find_place(schema_id, writer)

@@ -51,10 +51,10 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _local_controller(options: argparse.Namespace) -> Controller | None:
-    """Returns the controller described by the server.properties in --command-config, if it is the one to add.
+    """Returns the controller to add, as described by the server.properties given with --command-config.
 
-    Returns None if the file belongs to another node, or does not describe a formatted controller. The file is then used
-    only for authentication.
+    Returns None if the file describes another node, or no formatted controller. The command then uses the file only to
+    log in.
     """
     node = None if options.command_config is None else node_file(options.command_config)
     if node is None:
@@ -67,9 +67,9 @@ def _local_controller(options: argparse.Namespace) -> Controller | None:
 
 
 def found(votes: VoterStatus, wanted: int | None) -> Controller:
-    """Returns the controller that came back with a new directory id after losing its disk.
+    """Finds the controller that has lost its disk and is now running with a new directory id.
 
-    `wanted` limits the search to one node id. Raises ClientError unless exactly one controller matches.
+    If `wanted` is given, only that node id is considered. Raises ClientError unless exactly one controller matches.
     """
     back = [each for each in votes.back if wanted in (None, each.id)]
     if len(back) == 1:

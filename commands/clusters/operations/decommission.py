@@ -95,7 +95,7 @@ class _Decommission:
     def _verify(self, votes: VoteRemoval) -> list[int]:
         """Checks once more that the decommissioned nodes have no replicas, and raises ClientError if they do.
 
-        Returns the ids of any further nodes that would go down when the decommissioned nodes are stopped.
+        Stopping these nodes may take other nodes down too. Returns the ids of those other nodes.
         """
         nodes = set(self._nodes)
         state = retry(self._client, lambda: observe_for_stop(self._client, nodes))
@@ -177,8 +177,10 @@ class _Decommission:
         )
 
     def _doomed_moves(self, found: Observation) -> list[TopicPartition]:
-        """Returns the partitions being moved to a decommissioned broker that is down or full. These moves can never
-        finish.
+        """Returns the partitions whose reassignment can never finish.
+
+        These partitions are moving to one of the brokers being decommissioned, and that broker is down or has a full
+        disk.
         """
         layout = found.layout
         return sorted(

@@ -54,8 +54,9 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _leaderless(client: Client, options: argparse.Namespace) -> dict[TopicPartition, Partition]:
-    """Returns the named partitions that have no leader, after the user confirms that an unclean election loses
-    records.
+    """Returns the partitions from the command line that have no leader.
+
+    If there are any, the user is first asked to confirm an unclean election, which can lose records.
     """
     wanted = partitions_in(client, options.names)
     found = {

@@ -125,10 +125,11 @@ def _await_cluster_files(client: Client, unreachable: Set[int]) -> list[ApplySta
 
 
 def _directories(client: Client, nodes: Collection[int]) -> tuple[list[Directory], dict[int, UnreachableError]]:
-    """Returns the brokers' log directories, and the error for each broker that does not respond.
+    """Asks the brokers for their log directories. Returns the directories, and an error by broker id for each broker
+    that did not respond.
 
-    The errors are needed because the metadata does not show that a broker hangs: the broker stays in the ISR until its
-    session expires.
+    The errors reveal a hanging broker. The metadata does not, because the broker stays in the ISR until its session
+    expires.
     """
     with client.timeout(BROKER_TIMEOUT_S):
         found, failures = describe_log_dirs(client, nodes)
@@ -136,9 +137,10 @@ def _directories(client: Client, nodes: Collection[int]) -> tuple[list[Directory
 
 
 def _count_under_min_isr(client: Client, topics: Collection[Topic]) -> int | None:
-    """Counts the partitions below min.insync.replicas, or returns None if the user may not read that setting.
+    """Counts the partitions that have fewer in-sync replicas than min.insync.replicas.
 
-    Even with None, such partitions are not missed, because they are also counted as out of sync.
+    Returns None if the user may not read that setting. `cluster health` then still reports these partitions, in its
+    separate count of out-of-sync partitions.
     """
     lacking = [topic for topic in topics if any(len(each.isr) < len(each.replicas) for each in topic.partitions)]
     try:
@@ -182,10 +184,9 @@ def _ask_scrubbers(client: Client, brokers: Collection[int]) -> dict[int, ScrubS
 
 
 def _quorum(client: Client, expected: Set[int]) -> tuple[Row, Set[int]]:
-    """Returns the output fields that describe the controller quorum's health, and the ids of the nodes known to be
-    running.
+    """Checks the controller quorum. Returns the output fields for it, and the ids of the nodes known to be running.
 
-    The field `has_quorum` is None if the cluster has no quorum API, or if the user may not call it.
+    The field `has_quorum` is None if the cluster has no API for describing the quorum, or if the user may not call it.
     """
     try:
         liveness = observe_liveness(client, expected)

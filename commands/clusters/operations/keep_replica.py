@@ -168,8 +168,8 @@ class _Planner:
     def _must_discard(self, broker: int, reply: RecopyReply, size: int) -> bool:
         """Whether the broker must delete its old log to make room for a copy of `size` bytes.
 
-        Raises CannotKeepError if the log would have to be deleted but cannot be, because --discard was not given or the
-        broker does not support it.
+        Deleting the log requires --discard, and a broker release that supports it. Raises CannotKeepError if there is
+        no room and either is missing.
         """
         if reply.usable_bytes is None or size <= reply.usable_bytes:
             return False
@@ -206,14 +206,13 @@ def _describe_holders(works: Sequence[PartitionWork]) -> list[str]:
 
 
 def _wait_until_equal(client: Client, resolved: Mapping[TopicPartition, int], attempts: Attempts) -> None:
-    """Waits until the brokers report that the repaired replicas are equal, or until the brokers' comparison makes no
-    more progress.
+    """Waits until the brokers report that the repaired replicas are equal. Gives up when the reports stop changing.
 
-    Each partition whose replicas still differ is recorded as a failure in `attempts`.
+    Each partition whose replicas still differ is added to `attempts` as a failure.
 
-    `resolved` maps each partition to the offset of the difference that was repaired. Brokers may keep reporting that
-    difference for a while. A reported difference at a later offset may be stale too, so it counts as a failure only
-    after the broker has had time to check it again.
+    `resolved` maps each partition to the offset at which its replicas differed before the repair. Brokers may keep
+    reporting that offset for a while. A report for a later offset may be stale too, so the brokers get time to check it
+    again.
     """
     rows: list[ReplicaDifference] = []
     changed_s, line_due_s = 0.0, time.monotonic() + LINE_INTERVAL_S

@@ -89,8 +89,11 @@ def _report(moves: Moves, left: int, *, is_stalled: bool) -> None:
 
 
 def _unfinished(client: Client, moves: Moves, alive: Collection[int]) -> tuple[Moves, int, set[int]]:
-    """Returns the moves that have not ended, the bytes that they still have to copy, and the brokers that have no
-    space for their copy."""
+    """Checks the progress of replica moves.
+
+    Returns the unfinished moves, the number of bytes left to copy, and the ids of the destination brokers whose disks
+    are full.
+    """
     reassigning = retry(client, lambda: reassignments(client))
     moves = {each: move for each, move in moves.items() if each in reassigning or move.relocated}
     involved = {broker for move in moves.values() for broker in (*move.before, *move.after)}

@@ -88,11 +88,11 @@ def _unrelieved(after: Layout) -> list[tuple[int, str]]:
 
 
 def _usable_layout(found: Observation, excluded: Collection[int]) -> Layout:
-    """Returns the replica layout from which to plan a rebalance. In it, the `excluded` brokers receive no new replicas,
-    and out-of-sync partitions cannot move.
+    """Returns the current replica layout, with two limits for the rebalance planner: the `excluded` brokers get no new
+    replicas, and out-of-sync partitions do not move.
 
-    Raises MoveError if a broker that has replicas is down and not excluded, because the cluster would be unbalanced
-    again when that broker returns.
+    Raises MoveError if a broker with replicas is down, unless it is excluded. The cluster would be unbalanced again
+    when that broker returns.
     """
     layout = found.layout
     holding = {broker for each in layout.partitions.values() for broker in each.replicas}

@@ -114,11 +114,11 @@ def keep_side(client: Client, work: PartitionWork) -> Iterator[Row]:
 
 
 def _discard_logs(client: Client, work: PartitionWork) -> None:
-    """Makes the brokers in `work.discarded` delete their logs, by removing their replicas from the partition and adding
-    them again.
+    """Makes the brokers in `work.discarded` delete their logs of the partition. To do so, removes their replicas from
+    the partition and then adds them again.
 
-    All these replicas are removed at once. Tiering is paused as long as any differing replica remains, so the leader's
-    local log might otherwise stay too large to copy.
+    The replicas are removed together, not one by one. While any differing replica remains, uploads to tiered storage
+    are paused. The leader's local log could then stay too large to copy.
     """
     name, replicas = work.name, work.before.replicas
     remaining = [each for each in work.plan.order if each not in work.discarded]
@@ -203,10 +203,12 @@ def _elect_source(client: Client, work: PartitionWork) -> Partition:
 
 
 def _announce_choice(client: Client, work: PartitionWork) -> RecopyLog:
-    """Elects the chosen replica as leader, and tells all brokers which replica was chosen.
+    """Elects the replica that the user chose to keep as leader, and tells all brokers of the choice.
 
-    Returns the RecopyLog request for the new leader epoch. Brokers without a replica are told too, so that no broker
-    reports the backup as ok before the backup contains the chosen records.
+    Brokers without a replica are told too. Otherwise they could report the backup as ok before it has the chosen
+    replica's records.
+
+    Returns the RecopyLog request to use in the new leader epoch.
     """
     call = build_call(work.topic_id, _elect_source(client, work), work.plan.offset)
     for broker in work.stores_choices:

@@ -65,10 +65,10 @@ def _common_features(by_broker: Mapping[int, Mapping[str, Feature]]) -> dict[str
 def _explain(
     by_broker: Mapping[int, Mapping[str, Feature]], wanted: Mapping[str, int], *, is_explicit: bool
 ) -> list[str]:
-    """Returns messages that explain why feature levels were not raised.
+    """Returns messages that explain why feature levels were not raised, such as a broker with an older release.
 
-    The messages cover only running brokers. If a controller or a fenced broker is too old, the error from the active
-    controller says so.
+    Only running brokers are considered. If a controller or a fenced broker is too old, the active controller rejects
+    the upgrade with its own explanation.
     """
     features = _common_features(by_broker)
     lines = [f"{name} was at level {level} already." for name, level in wanted.items() if level == features[name].level]

@@ -45,8 +45,10 @@ def row(controller: Controller, vote: str) -> Row:
 
 
 def client_of_quorum(options: argparse.Namespace) -> Client:
-    """Returns a client for quorum changes. It connects to the brokers, or, if only a server.properties is given, to the
-    controllers named there.
+    """Returns a client for changing the quorum's voters.
+
+    The client normally connects to the brokers. If the user gives a node's server.properties and no bootstrap servers,
+    it connects to the controllers named in that file.
     """
     if target_of(options).servers is None and options.command_config is not None:
         node = node_file(options.command_config)

@@ -49,10 +49,11 @@ def read_reported(settings: Mapping[str, str]) -> ReportedBackup:
 
 
 def select_running(keys: Sequence[ClusterKey], running: Sequence[ReportedBackup]) -> list[ClusterKey]:
-    """Returns the cluster keys whose backup some running node uses. Nodes can differ while a change is rolled out.
+    """Returns the cluster keys whose backup URL and secret match those of some running node.
 
-    If no key matches, returns the newest key with its URL replaced by the one that the nodes use. Raises SetupError if
-    that backup may need another secret or other credentials.
+    Several backups can match while a change is rolled out. If no key matches, the result is the newest key, changed to
+    the nodes' backup URL. SetupError is raised instead if that URL may need a different secret or different
+    credentials.
     """
     if matching := [key for key in keys if any(each.matches(key) for each in running)]:
         return matching
@@ -69,9 +70,9 @@ def select_running(keys: Sequence[ClusterKey], running: Sequence[ReportedBackup]
 
 
 def choose_backup(keys: Sequence[ClusterKey], read_state: Callable[[ClusterKey], StoreState]) -> ClusterKey:
-    """Chooses the current backup among those that `keys` name, and returns a key with its newest credentials.
+    """Decides which of the backups named in the cluster keys is the current one.
 
-    If several backups rank equally, the one that comes first in `keys` wins.
+    Returns the key that has the newest credentials for that backup. In a tie between backups, the first in `keys` wins.
     """
     candidates = []
     for backup in dict.fromkeys(each.backup for each in keys):

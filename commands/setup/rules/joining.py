@@ -55,8 +55,8 @@ def check_same_history(
 ) -> None:
     """Raises SetupError if the node's data is from before the cluster was restored.
 
-    A restore keeps the cluster's id, but nodes from before it can never join. `generation` identifies the last restore
-    in the node's metadata, and is None if the node has no metadata yet.
+    Such a node can never join, although a restore keeps the cluster id. `generation` is the id of the last restore that
+    the node's metadata log knows of, or None if the node has no metadata yet.
     """
     generations = {each.settings.get(GENERATION, "") for each in cluster.serving}
     if generation is not None and generations - {"", generation}:
@@ -69,10 +69,10 @@ def check_same_history(
 def check_remaining_disks(
     installation: Installation, node_id: int, folders: Sequence[Path], cluster: Membership
 ) -> None:
-    """Raises SetupError if the cluster does not know the node, although the node's disks still have partitions.
+    """Checks a node that has lost its metadata log, but still has partitions in the log directories `folders`.
 
-    This check is for a node that has lost its metadata. `folders` are its log directories with partitions. If the node
-    is unknown, these partitions date from before the cluster was restored, or before the node was removed.
+    Raises SetupError if the cluster does not know the node. The partitions must then be from before the cluster was
+    restored, or before the node was removed.
     """
     if folders and node_id not in cluster.members:
         raise SetupError(
@@ -108,9 +108,9 @@ def needs_controller(node_id: int, cluster: Membership) -> bool:
 def needs_vote(node: NodeSpec, cluster: Membership, *, is_requested: bool) -> bool:
     """Whether `join` should make the node a voter of the quorum.
 
-    Two voters tolerate no failure, so `join` adds no second voter: `cluster grow` later adds the second and third
-    together. If the quorum already has three voters, the node gets a vote only if it is one of them or `is_requested`
-    is set.
+    The answer is no while the quorum has one voter, because two voters would tolerate no failure either. `cluster grow`
+    later adds the second and third voter together. Once there are three voters, the answer is yes only for an existing
+    voter, or if the user asked for it (`is_requested`).
     """
     voters = cluster.votes.voters
     is_wanted = is_requested or node.id in voters or len(voters) < len(VOTER_IDS)

@@ -28,10 +28,10 @@ def check_same_cluster(installation: Installation, key: ClusterKey, own_id: str 
 
 
 def is_replaced_by(key: ClusterKey, other: ClusterKey) -> bool:
-    """Whether `other` has a newer CA than `key`.
+    """Whether the cluster key `other` has a newer CA than `key`.
 
-    If both keys have a CA revision (a timestamp), the revisions are compared, and otherwise the serials. Serials are
-    less reliable, because restoring an earlier backup can lower or repeat them.
+    If both keys record when their CA was created, these times decide. Otherwise the keys' serial numbers decide. Serial
+    numbers are less reliable, because restoring an earlier backup can lower or repeat them.
     """
     if key.revision_of(CA) and other.revision_of(CA) and key.ca_certificate != other.ca_certificate:
         return key.revision_of(CA) < other.revision_of(CA)
@@ -39,9 +39,9 @@ def is_replaced_by(key: ClusterKey, other: ClusterKey) -> bool:
 
 
 def merge_keys(base: ClusterKey, others: Sequence[ClusterKey]) -> ClusterKey:
-    """Returns the key `base`, with the newest value that any of the keys has for each alert receiver.
+    """Returns the cluster key `base`, updated with the newest value of each alert receiver from the keys in `others`.
 
-    If other keys have the same CA, the result also gets their highest CA revision.
+    If one of those keys has the same CA with a higher revision number, that number is copied too.
     """
     for other in others:
         newer = {
@@ -100,11 +100,11 @@ def check_all_can_encrypt(settings: Mapping[int, Mapping[str, str]]) -> None:
 
 
 def choose_restored_key(saved: ClusterKey, own: ClusterKey, backup_serial: int, unused: ClusterKey) -> ClusterKey:
-    """Returns the cluster key for a restored cluster, which is normally the user's `saved` key.
+    """Returns the cluster key for a restored cluster. This is normally the key that the user has `saved`.
 
-    If the backup or the host's `own` key has a higher serial, `replace-key` has replaced `saved`, whose CA may have
-    leaked. The result then gets another CA: that of `own` if its serial is at least `backup_serial`, and otherwise the
-    newly generated CA in `unused`.
+    The backup, or the host's `own` key, may have a higher serial number than `saved`. This means that `replace-key` was
+    run later, so the CA in `saved` may have leaked and must not be used. The result then gets the CA of `own`. If `own`
+    is older than the backup too, the result gets the newly generated CA in `unused`.
     """
     serial = max(backup_serial, own.serial)
     if serial <= saved.serial:

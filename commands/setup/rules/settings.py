@@ -21,10 +21,10 @@ _SECURITY_PREFIXES: Final = ("ssl.", "sasl.", "allow.everyone.", "java.security.
 def adapt_settings(
     reported: ClusterSettings, generated: Mapping[str, str], listeners: Collection[str]
 ) -> dict[str, str | None]:
-    """Returns the cluster settings that another node has `reported`, adapted for use on this node.
+    """Adapts the cluster settings that another node has `reported` for use on this node.
 
-    Settings for listeners that are not in `listeners` are dropped. `generated` has this node's default settings, which
-    replace outdated defaults and fill in most missing ones.
+    Settings of listeners that this node lacks are dropped. `generated` has this node's defaults. They replace the
+    default values of older releases, and fill in most of the missing settings.
     """
     settings = {
         name: value
@@ -52,9 +52,9 @@ def build_new_file(generated: Mapping[str, str], carried: ClusterSettings) -> di
 
 
 def complete_old_file(present: Mapping[str, str], carried: ClusterSettings) -> dict[str, str | None]:
-    """Merges a server.properties from before a restore with the cluster's settings.
+    """Merges a node's server.properties from before a restore (`present`) with the cluster's settings (`carried`).
 
-    The file's values win, except where the cluster's value keeps records longer or more safely.
+    The file's value normally wins. The cluster's value wins if it keeps records longer or more safely.
     """
     return merge_settings({0: present, 1: carried})
 
@@ -86,10 +86,10 @@ def find_reserved(given: Collection[str], generated: Collection[str]) -> list[st
 
 
 def apply_given(settings: ClusterSettings, given: Mapping[str, str]) -> dict[str, str]:
-    """Returns `settings` with the values of `--settings` applied. An empty secret or path removes that setting.
+    """Returns `settings` with the values from the `--settings` file (`given`) applied.
 
-    None in `settings` stands for a secret value that the cluster did not reveal, and SetupError is raised if `given`
-    does not supply it.
+    An empty value for a secret or a path removes that setting. None in `settings` marks a secret value that the cluster
+    did not reveal. Raises SetupError if `given` does not supply such a value.
     """
     replaced = {each for name in given for each in (name, *alternatives(name))}
     kept = {name: value for name, value in settings.items() if name not in replaced}
