@@ -60,8 +60,8 @@ class ApplyReport(msgspec.Struct, frozen=True, kw_only=True):
     problems: list[str] = []
     """The reasons why the cluster file was not applied, or only partly."""
     possible_topics: list[str] = []
-    """If the cluster file cannot be parsed, the words in it that could be names of the topics that it was meant to
-    declare.
+    """The names of topics that the cluster file might declare. This is a guess, made only if the file cannot be
+    parsed.
     """
     is_temporary: bool = False
     """Whether a later attempt may succeed."""

@@ -105,10 +105,10 @@ def merge_layers(static: Mapping[str, str], *layers: Mapping[str, str]) -> dict[
 
 
 def within_bounds(static: NodeConfig, texts: Mapping[str, str]) -> dict[str, str]:
-    """Returns the settings with each group type's `assignment.interval.ms` clamped to the minimum and maximum that
-    `static` configures.
+    """Returns a copy of `texts` in which settings such as `group.consumer.assignment.interval.ms` are within bounds.
 
-    A stored value can be out of range, because the range may have been wider when the value was stored.
+    Each value is clamped to the minimum and maximum in the static configuration. A stored value may be out of bounds,
+    because the bounds can be narrowed later.
     """
     bounded = dict(texts)
     for kind in ("consumer", "share", "streams"):
@@ -120,9 +120,9 @@ def within_bounds(static: NodeConfig, texts: Mapping[str, str]) -> dict[str, str
 
 
 def usable_settings(settings: Mapping[str, str], *, is_cluster_default: bool) -> dict[str, str]:
-    """Returns those of the stored dynamic settings that this broker can use.
+    """Filters stored dynamic settings, leaving out the ones that this broker cannot use.
 
-    Unknown keys count as usable. DescribeConfigs shows them without their values.
+    Unknown keys are kept. DescribeConfigs lists them, but hides their values.
     """
     return {
         name: text
@@ -142,11 +142,10 @@ def stored_key_problem(name: str, text: str, *, is_cluster_default: bool) -> str
 
 
 def check_key(name: str, text: str, *, is_cluster_default: bool) -> None:
-    """Checks that a broker key may be set dynamically to this value, for one broker or for all. Raises ConfigError if
-    not.
+    """Raises ConfigError unless the broker setting `name` may be changed to `text` at run time.
 
-    An unknown key is accepted, as it is in server.properties. But if an unknown key asks for an unsupported security
-    feature, UnknownKeyError is raised.
+    `is_cluster_default` says that the change applies to all brokers. Unknown keys are accepted, as in
+    server.properties, unless they belong to an unsupported security feature. Those raise UnknownKeyError.
     """
     key = find_broker_key(name)
     if key is None:

@@ -143,7 +143,7 @@ def find_key(name: str) -> ConfigKey | None:
 
 
 def refusals(config: NodeConfig) -> dict[str, str]:
-    """Returns the unsupported settings that must prevent the node from starting, each with the reason."""
+    """Returns the unsupported settings that keep the node from starting, as a map from key to reason."""
     found: dict[str, str] = {}
     refused_class = authorizer.refusal(config)
     for name, text in config.original.items():
@@ -188,7 +188,7 @@ def unknown_keys(config: NodeConfig) -> list[str]:
 
 
 def refused_unknown(name: str) -> str | None:
-    """Returns why an unknown key, such as a plug-in's, must not be ignored; None if it can be."""
+    """Returns why an unknown key is unsafe to ignore, as for a security plug-in's key. Returns None if it is safe."""
     for known, reason in REFUSED_UNKNOWN_KEYS.items():
         if name == known or (known.endswith(".") and name.startswith(known)):
             return reason

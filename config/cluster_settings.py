@@ -55,10 +55,11 @@ def is_secret(table_name: str, value: str) -> bool:
 
 
 def report_settings(static: Mapping[str, str], per_broker: Mapping[str, str]) -> dict[str, str | None]:
-    """Returns the cluster-wide settings that this broker reports for `barnabas join` and the backup.
+    """Returns this broker's values of the settings that should be equal on all nodes, for `barnabas join` and the
+    backup.
 
-    They come from its server.properties (`static`) and its own dynamic settings (`per_broker`). The latter are included
-    because they also apply to this node only.
+    `static` is the broker's server.properties. `per_broker` has the dynamic settings for this broker alone. They are
+    included because, like the file, they would not reach another node by themselves.
     """
     return select_cluster_settings(merge_layers(static, usable_settings(per_broker, is_cluster_default=False)))
 
@@ -66,8 +67,8 @@ def report_settings(static: Mapping[str, str], per_broker: Mapping[str, str]) ->
 def merge_settings(nodes: Mapping[int, ClusterSettings]) -> dict[str, str | None]:
     """Merges the settings of several nodes into one set.
 
-    Retention and durability get their safest values. Any other key gets the most frequent value among the nodes that
-    set it. In a tie the node with the lowest id wins, because older releases put the user's settings only on the first
+    Retention and durability settings get the safest value. Any other key gets the most common value among the nodes
+    that set it. In a tie, the lowest node id wins, because older releases stored the user's settings only on the first
     node.
     """
     ordered = [nodes[node] for node in sorted(nodes)]
@@ -98,9 +99,9 @@ def find_conflicts(nodes: Mapping[int, ClusterSettings]) -> list[Conflict]:
 
 
 def find_safer_values(own: ClusterSettings, other: ClusterSettings) -> dict[str, str]:
-    """Returns the retention and durability settings whose value in `own` is less safe than in `other`.
+    """Compares two nodes' retention and durability settings, and finds the keys whose value in `own` is less safe.
 
-    Each key maps to the safe value that should be used instead.
+    Returns the safe value for each of these keys.
     """
     return {each.key: each.safest for each in find_differences({0: own, 1: other}) if each.values[0] != each.safest}
 

@@ -28,10 +28,12 @@ _QUOTES = {'"': '"', "'": "'", "“": "”", "„": "“”", "”": "”", "‘
 
 
 def choose_folders(key: str, written: str, as_latin_1: str | None) -> tuple[str, list[str]]:
-    """Chooses between a directory setting as written and as Apache Kafka would read it (`as_latin_1`). Returns the
-    chosen value, and notices for the log.
+    """Decides which directories a setting such as log.dirs refers to, if its paths have non-ASCII characters.
 
-    Raises ConfigError for a directory name in quotes, unless such a directory exists.
+    `written` is the value as the user meant it, and `as_latin_1` is the value as Apache Kafka would misread it. Of each
+    two paths, the directory with more content wins. Returns the chosen value, and notices for the log.
+
+    Raises ConfigError for a path in quotes, unless a directory with that literal name exists.
     """
     try:
         folders = _split(key, written)
@@ -59,9 +61,10 @@ def replace_surrogates(text: str) -> str:
 
 
 def keep_path_bytes(key: str, value: str) -> str:
-    """Replaces the lone surrogates in a setting's value with U+FFFD.
+    """Replaces the lone surrogate characters in a setting's value with U+FFFD.
 
-    If the setting is a path, the surrogates with which Python represents the bytes of a non-UTF-8 file name are kept.
+    Python uses some surrogates to represent the bytes of a file name that is not UTF-8. In a path setting, those are
+    kept.
     """
     is_path = key in PATH_KEYS or _FILE_KEY.fullmatch(key)
     return (_OTHER_THAN_BYTE if is_path else _SURROGATE).sub("\ufffd", value)

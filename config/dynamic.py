@@ -173,12 +173,11 @@ class ConfigLayers:
                 self._topic_defaults[name] = KEEPING_VALUES[name]
 
     def replaced_topic_key(self, ignored: StoredKey) -> str | None:
-        """Returns the topic key, such as `retention.ms`, that would have taken its default from the broker setting
-        `ignored`.
+        """Returns the topic key that gets a safe default because this node ignores an unusable stored broker setting.
 
-        `ignored` is a stored dynamic setting that this node cannot use. To be safe, the returned topic key then
-        defaults to the value that deletes no records. Returns None if `ignored` does not affect which records are
-        deleted, or if another dynamic setting overrides it anyway.
+        For example, if `log.retention.ms` is ignored, the result is `retention.ms`, and topics then default to keeping
+        their records. Returns None if `ignored` does not control the deletion of records, or if another dynamic setting
+        overrides it anyway.
         """
         for name in KEEPING_VALUES:
             synonyms = [each.name for each in TOPIC_SYNONYMS.get(name, ())]
@@ -192,10 +191,10 @@ class ConfigLayers:
         return ConfigLayers(self.static, cluster_default, broker)
 
     def topic_values(self, overrides: Mapping[str, str]) -> dict[str, ConfigValue]:
-        """Returns the effective value of every topic key, for a topic that sets `overrides`.
+        """Returns the effective value of every topic setting, for a topic whose own settings are `overrides`.
 
-        An override that cannot be parsed is not used. If its key controls the deletion of records, the key gets the
-        value that deletes nothing. Any other key gets its default.
+        An override that cannot be parsed is replaced by the default. But if the setting controls the deletion of
+        records, it gets the value that deletes nothing.
         """
         values = dict(self._topic_defaults)
         for name, text in overrides.items():
@@ -208,7 +207,7 @@ class ConfigLayers:
         return _parsed_or(key, text, KEEPING_VALUES.get(key.name, self._topic_defaults[key.name]))
 
     def check_topic(self, overrides: Mapping[str, str], old_overrides: Mapping[str, str] | None = None) -> None:
-        """Validates a topic's new `overrides` as a whole, as the replacement of `old_overrides`.
+        """Checks that a topic's own settings may change from `old_overrides` to `overrides`. Both are complete sets.
 
         Raises ConfigError or its subclass UnknownKeyError.
         """
@@ -224,9 +223,10 @@ class ConfigLayers:
         tiered_topics.check_topic(values, self.topic_values(old_overrides or {}), self.effective)
 
     def check_broker(self, settings: Mapping[str, str], stored: Mapping[str, str], *, is_cluster_default: bool) -> None:
-        """Validates per-broker or cluster-wide dynamic `settings` as the replacement of the `stored` ones.
+        """Checks that the `stored` dynamic broker settings may be replaced with `settings`.
 
-        Raises ConfigError if this broker could not run with them.
+        Both are the cluster-wide defaults if `is_cluster_default` is set, and otherwise one broker's settings. Raises
+        ConfigError if this broker could not run with the new settings.
         """
         for name, text in settings.items():
             if text != stored.get(name):
@@ -236,11 +236,10 @@ class ConfigLayers:
         _raise_all(problems_of_change(self.effective, after))
 
     def after(self, settings: Mapping[str, str], stored: Mapping[str, str], *, is_cluster_default: bool) -> NodeConfig:
-        """Returns the configuration that results if `settings` replace the `stored` per-broker or cluster-wide dynamic
-        settings.
+        """Returns the configuration that this node would have if `settings` replaced the `stored` dynamic settings.
 
-        If the node already ignores a stored value as unusable, and `settings` leave that value unchanged, it stays
-        ignored. So it does not block other changes.
+        The node may already be ignoring a stored value as unusable. If `settings` has the same value, it is ignored
+        here too, so that it does not block other changes.
         """
         settings = {
             name: text
@@ -269,7 +268,10 @@ class ConfigLayers:
                 raise ConfigError(f"{heartbeat} ({values[heartbeat]}) must be below {session} ({values[session]})")
 
     def group_value(self, name: str, overrides: Mapping[str, str]) -> ConfigValue:
-        """Returns a group's effective value for a key that has no broker-side bounds, given the group's `overrides`."""
+        """Returns the group's own value for the setting `name` from `overrides`, or else the broker's default.
+
+        The value is not clamped. For a setting that the broker limits, use `group_number`.
+        """
         default = self._group_default(name)
         return _parsed_or(GROUP_KEYS[name], overrides[name], default) if name in overrides else default
 
@@ -288,9 +290,9 @@ class ConfigLayers:
         return value
 
     def capped_in_group(self, overrides: Mapping[str, str]) -> dict[str, int]:
-        """Returns the keys for which a group's override is outside the range that the broker allows.
+        """Finds the settings in a group's `overrides` that are below the broker's minimum or above its maximum.
 
-        Each key maps to the clamped value that is used instead.
+        Returns the clamped value that applies instead, by key.
         """
         bounded = [name for name in overrides if name in GROUP_KEYS and any(_group_bounds(name))]
         in_force = {name: self.group_number(name, overrides) for name in bounded}

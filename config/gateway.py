@@ -66,10 +66,9 @@ def service_bindings(config: NodeConfig) -> Iterator[ServiceBinding]:
 
 
 def is_customized(config: NodeConfig, binding: ServiceBinding) -> bool:
-    """Whether an HTTP service has its own host, key store or client authentication, different from the node's
-    listeners.
+    """Whether an HTTP service differs from the node's Kafka listeners in its host, key store or client authentication.
 
-    If so, a client that can connect to the node may still be unable to use the service.
+    If so, a client that can connect to the Kafka listeners may still be unable to use the service.
     """
     properties = binding.properties
     return (

@@ -121,9 +121,10 @@ def parse_map(key: str, text: str) -> dict[str, str]:
 def effective_protocol_map(
     protocols: dict[str, str], is_explicit: bool, controller_names: list[str], listener_entries: list[str]
 ) -> dict[str, str]:
-    """Returns the effective listener.security.protocol.map.
+    """Returns listener.security.protocol.map with the implied entries for the controller listeners.
 
-    If the user has set no map and all listeners are plaintext, the controller listeners are added as PLAINTEXT.
+    They are added as PLAINTEXT only if the user has not set the map (`is_explicit` is False) and no listener is named
+    after a secure protocol.
     """
     secured = {"SSL", "SASL_SSL", "SASL_PLAINTEXT"}
     names = {entry.partition(":")[0].upper() for entry in listener_entries}

@@ -94,6 +94,9 @@ def similar_key(name: str) -> str | None:
 
 
 def _assigned_variable(name: str, value: str) -> str | None:
-    """Returns the variable in a line such as `export KAFKA_LOG_DIRS=/data`, whose first word was parsed as the key."""
+    """Returns the variable's name if a line of a properties file is really a shell assignment, and otherwise None.
+
+    For example, `export KAFKA_LOG_DIRS=/data` is parsed with the `name` `export`. The result is `KAFKA_LOG_DIRS`.
+    """
     match = _ASSIGNMENT.match(value) if name.lower() in _SHELL_WORDS else None
     return match.group(1) if match else None

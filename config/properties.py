@@ -57,10 +57,10 @@ class UsesZooKeeperError(ConfigError):
     def __init__(
         self, given: Mapping[str, str], warnings: list[str], load: Callable[[Mapping[str, str]], LoadedConfig]
     ) -> None:
-        """Creates the error, with what the caller needs to continue after asking ZooKeeper.
+        """Creates the error, which carries what the caller needs to finish loading the configuration.
 
-        `given` are the user's settings. The caller completes them from ZooKeeper and passes the result to `load`, which
-        builds the configuration or raises ConfigError.
+        `given` has the user's settings. The caller adds the settings that it learns from ZooKeeper, and passes the
+        result to `load`. That function returns the configuration, or raises ConfigError.
         """
         super().__init__(ONLY_FOR_SERVE)
         self.given = given
@@ -79,11 +79,11 @@ def load_node_config(
     derived: Iterable[str] = (),
     is_for_serving: bool = True,
 ) -> LoadedConfig:
-    """Returns this node's validated configuration. Raises ConfigError.
+    """Loads and validates this node's configuration. Raises ConfigError.
 
-    An `environ` of None ignores the environment. `at_port` has the settings that the `--port` option implies. `derived`
-    has the settings from processes.py, which override all others. `is_for_serving` adds warnings about keys without
-    effect.
+    If `environ` is None, no environment variables are read. `at_port` has the settings implied by `--port`. `derived`
+    has the KEY=VALUE settings for one node of `serve --processes`, which override all others. With `is_for_serving`,
+    keys that have no effect cause warnings.
     """
     settings = _Settings()
     ignored = frozenset(insecure_ignore)
@@ -171,10 +171,11 @@ class _Settings:
                 self._set(LOG_LEVEL_KEY, *levels)
 
     def add_sasl_users(self, environ: Mapping[str, str], insecure_ignore: frozenset[str]) -> None:
-        """Adds the settings that follow from the variables for SASL users.
+        """Adds the settings for the SASL users that environment variables define. Call this once the listeners are
+        final.
 
-        Call this once the listeners are final. It also warns about unused security variables, because no later step
-        reads the environment.
+        This is the last step that reads the environment, so it also warns about security variables that no step has
+        used.
         """
         if PROTOCOL_MAP not in insecure_ignore:
             sasl = sasl_settings(environ, self.texts)
@@ -262,9 +263,9 @@ class _Settings:
             self.suspect_values += [f"{key} ({self.sources[key]}): {each}" for each in news]
 
     def add_derived(self, derived: Iterable[str]) -> None:
-        """Adds the `KEY=VALUE` settings that processes.py has derived for this node.
+        """Adds the `KEY=VALUE` settings that are computed for one node of `serve --processes`, such as its ports.
 
-        Each key keeps its earlier source, so a key that the user did not set still counts as a default.
+        The recorded source of each key does not change. So a key that the user never set still counts as a default.
         """
         for each in derived:
             key, _, value = each.partition("=")

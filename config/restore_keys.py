@@ -20,8 +20,8 @@ Unlike RESTORE_KEYS, this key can be changed by a request.
 """
 
 METADATA_OFFSET_GAP: Final = 1_000_000_000
-"""How many offsets a restored cluster's metadata log skips after the end of the original log.
+"""The gap between the last offset of the original metadata log and the first offset of a restored one.
 
-Broker epochs are offsets in the metadata log. The gap ensures that the restored cluster reuses no broker epoch of the
-original.
+A broker's epoch is an offset in the metadata log. With the gap, the restored cluster reuses no broker epoch of the
+original cluster.
 """

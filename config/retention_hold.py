@@ -35,8 +35,9 @@ def choose_first_retention(
 ) -> Mapping[str, str]:
     """Returns the retention settings to add to the server.properties of a node that starts with existing data.
 
-    If `chosen_ms` is given, it becomes the retention. Otherwise retention is turned off (HOLD_SETTINGS), with two
-    exceptions in which nothing is added: the data's original settings are known, or `settings` already has a retention.
+    If the user has chosen a retention (`chosen_ms`), it is used. Nothing is added if the data's original settings are
+    known, or if `settings` already has a retention. Otherwise the result turns retention off, so that no records are
+    deleted by accident.
     """
     if chosen_ms is not None:
         return {RETENTION_MS: str(chosen_ms)}

@@ -48,7 +48,7 @@ APIS: Final = {api.name: api for api in (REGISTRY, REST)}
 NORMALIZE_KEYS: Final = "normalize.keys"
 """The REST proxy's property that corresponds to a node's `gateway.rest.normalize.keys`."""
 DRY_RUN_HEADER: Final = "barnabas-dry-run"
-"""The HTTP request header that tells a node's schema registry not to create its topic for this request."""
+"""An HTTP request header that keeps a node's schema registry from creating its Kafka topic to serve the request."""
 HEALTH_PATH: Final = "/barnabas/health"
 """The URL path of the schema registry's health check.
 

@@ -87,10 +87,10 @@ def single_node_settings(given: Mapping[str, str]) -> dict[str, str]:
 
 
 def listener_settings(given: Mapping[str, str], written: list[str], controller_names: list[str]) -> dict[str, str]:
-    """Returns the extra settings that a node without a file needs if its listeners have names other than PLAINTEXT.
+    """Returns the defaults that make custom listeners work on a node that has no server.properties.
 
-    These are the controller listener's protocol and the inter-broker listener. Adding them keeps error messages from
-    naming keys that the user never set.
+    They give the controller listener a security protocol, and choose the inter-broker listener. Without them, the user
+    would get errors about keys that they never set.
     """
     protocol_map = BROKER_KEYS["listener.security.protocol.map"]
     inter_broker = ("inter.broker.listener.name", "security.inter.broker.protocol")
@@ -128,10 +128,10 @@ def other_controllers(config: NodeConfig) -> list[Voter] | list[HostPort]:
 
 
 def is_own_host(host: str) -> bool:
-    """Whether a host name or address belongs to this machine.
+    """Whether a host name or IP address belongs to this machine.
 
-    Host names are not resolved. A DNS name that stands for several controllers may resolve only to this machine while
-    the other controllers are not up yet.
+    Host names are not looked up in DNS. One name may stand for several controllers, and resolve only to this machine
+    until the other controllers are up.
     """
     if host.lower() in (*_LOCAL_HOSTS, socket.gethostname().lower()):
         return True

@@ -92,10 +92,11 @@ def _combine(static: NodeConfig, settings: Mapping[StoredKey, str]) -> tuple[Nod
 
 
 def _culprits(static: NodeConfig, settings: Mapping[StoredKey, str], problems: list[str]) -> list[StoredKey]:
-    """Chooses the stored settings to ignore, so that the first of `problems` goes away with the fewest new problems.
+    """Chooses which stored settings to ignore in order to resolve the contradiction `problems[0]`.
 
-    The result is normally one setting. It is two if a key must be ignored both as a cluster default and as this
-    broker's own value. It is empty if server.properties alone causes the problem.
+    The choice that causes the fewest new contradictions wins. It is normally one setting. It is two if the same key is
+    stored both as a cluster default and for this broker, and both must go. The result is empty if server.properties
+    alone causes the contradiction.
     """
     candidates = [[key] for key in settings]
     candidates += [

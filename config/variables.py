@@ -147,8 +147,8 @@ def read_environment(environ: Mapping[str, str]) -> EnvironmentSettings:
 def ignored_security_warnings(environ: Mapping[str, str], applied: Collection[str]) -> list[str]:
     """Returns warnings about security-related environment variables that have no effect.
 
-    Variables that look like an unknown key are left out, because they get a separate warning. So are the variables in
-    `applied`, which other code has already used.
+    `applied` names the variables that other code has used, which need no warning. Variables that map to an unknown key
+    are skipped too, because they get a separate warning.
     """
     skipped = {
         name
@@ -179,9 +179,10 @@ def zookeeper_settings(environ: Mapping[str, str]) -> dict[str, Setting]:
 
 
 def applied_zookeeper_variables(settings: Mapping[str, Setting]) -> set[str]:
-    """Returns the names of the environment variables from which `settings`, a result of `zookeeper_settings`, came.
+    """Returns the names of the ZooKeeper environment variables that have an effect.
 
-    Variables without effect, such as bitnami/kafka's TLS variables, are left out.
+    `settings` is the result of `zookeeper_settings`. Some variables in it have no effect, such as bitnami/kafka's TLS
+    variables.
     """
     protocol = settings["zookeeper.protocol"].value.upper() if "zookeeper.protocol" in settings else ""
     unused = ["zookeeper.tls."]
@@ -198,11 +199,10 @@ def cluster_id(environ: Mapping[str, str]) -> str | None:
 
 
 def cluster_id_for_new_directories(environ: Mapping[str, str]) -> str | None:
-    """Returns the cluster id in KAFKA_KRAFT_CLUSTER_ID or KAFKA_CLUSTER_ID, for formatting new directories when
-    CLUSTER_ID is not set.
+    """Returns the cluster id in KAFKA_KRAFT_CLUSTER_ID or KAFKA_CLUSTER_ID, or None.
 
-    Unlike CLUSTER_ID, these variables are not compared with existing directories, because applications may use
-    KAFKA_CLUSTER_ID for something else.
+    This id is used only to format new directories, and only if CLUSTER_ID is not set. It is not checked against
+    existing directories, because an application may use KAFKA_CLUSTER_ID for something else.
     """
     written, doubtful = (environ.get(name, "").strip() for name in ("KAFKA_KRAFT_CLUSTER_ID", "KAFKA_CLUSTER_ID"))
     return written or (doubtful if _CLUSTER_ID.fullmatch(doubtful) else None)
@@ -246,9 +246,10 @@ def properties_in(environ: Mapping[str, str], prefix: str) -> dict[str, str]:
 
 
 def _key_of_sasl_listener(variable: str) -> str | None:
-    """Converts a bitnami/kafka variable for the listener SASL_PLAINTEXT or SASL_SSL to its key.
+    """Converts a bitnami/kafka variable to its key, keeping the underscore in the listener names SASL_SSL and
+    SASL_PLAINTEXT.
 
-    An underscore normally becomes a dot, but the one inside these listener names must stay. Returns None if the
+    For example, the key begins with `listener.name.sasl_ssl.` instead of `listener.name.sasl.ssl.`. Returns None if the
     variable is not from bitnami/kafka, or if the key is unknown.
     """
     key = re.sub(r"^(listener\.name\.sasl)\.(?=(plaintext|ssl)\.)", r"\1_", key_of_variable(variable))

@@ -59,7 +59,7 @@ _LOG: Final = TopicPartition(DIRECTORY_NAME.rpartition("-")[0], 0)
 _PRODUCER_IDS_SKIPPED: Final = 1_000_000
 """How many producer ids to skip when a metadata log is rebuilt.
 
-The number is larger than the lost records can have allocated, so no id is assigned twice.
+The lost records may have allocated ids, but never this many. So no id is assigned twice.
 """
 _KEEP_ALL: Final = {"retention.ms": "-1", "retention.bytes": "-1"}
 _SETTINGS: Final[Mapping[str, Mapping[str, str]]] = {
@@ -125,7 +125,10 @@ class MetadataStep:
         notes: Sequence[str] = (),
         now_ms: int | None = None,
     ) -> None:
-        """`names` are the files to remove. If `now_ms` is None, the log is not opened after the repair."""
+        """Creates a step that removes the files in `names`, and calls `repair`.
+
+        Afterwards the step opens and closes the log, unless `now_ms` is None.
+        """
         self.directory = directory
         self.path = f"{directory}/{DIRECTORY_NAME}"
         self.text = text
@@ -189,7 +192,8 @@ class _Planner:
     ) -> None:
         """Creates the planner.
 
-        `is_alone` says whether to assume that this node is the only controller, in case the voters are unknown.
+        `is_alone` applies only if the quorum's voters cannot be read. True then means that this node is the only
+        controller.
         """
         self._files = files
         self._directory = directory
@@ -235,10 +239,10 @@ class _Planner:
         return [*steps, MetadataStep(self._files, self._directory, names, text, now_ms=self._now_ms)], []
 
     def _needless(self) -> list[str] | None:
-        """Returns the files whose removal repairs the metadata log, or None if removing files would lose metadata.
+        """Returns the files to delete if that alone repairs the metadata log. Returns None if it would lose metadata.
 
-        This works if a valid snapshot covers all the damage. The files are the damaged snapshots, and all segments and
-        snapshots up to the last damaged segment.
+        Deleting is enough if a valid snapshot covers all the damage. The result then has the damaged snapshots, and
+        every segment and snapshot up to the last damaged segment.
         """
         metadata = self._metadata
         if metadata.is_beginning_lost or metadata.left_out or metadata.lacks_committed_end:
@@ -368,8 +372,9 @@ class _Planner:
         return delta.apply(MetadataProvenance()), restored
 
     def _may_have_lost_settings(self) -> bool:
-        """Whether the damage may have destroyed settings that protect records: the retention settings of a topic that
-        still exists, or all metadata of a tiered topic.
+        """Whether the lost metadata may have included settings that keep records from being deleted.
+
+        An existing topic may have lost its retention settings, and a tiered topic may have lost all its metadata.
         """
         return bool(self._metadata.image.topics.by_id) or self._has_tiering()
 
@@ -377,9 +382,9 @@ class _Planner:
         return any(name.topic == REMOTE_LOG_METADATA_TOPIC for each in self._reports.values() for name in each.logs)
 
     def _tiered_topics(self) -> set[str]:
-        """Returns the topics that must have been tiered, judging by their logs, for use when their settings are lost.
+        """Returns the topics whose logs show that they use tiered storage. This is needed if their settings are lost.
 
-        A log was tiered if its start offset and its leader epoch history both begin before its first local segment.
+        The sign is that both the log start offset and the leader epoch checkpoint begin before the first local segment.
         """
         topics = set()
         has_tiering = self._has_tiering()

@@ -47,9 +47,10 @@ class SalvagedMetadata:
         self.voters: VoterSet | None = None
         """The voter set from the log's voters records, which exist since kraft.version 1."""
         self.voter_ids: frozenset[int] = frozenset()
-        """The ids of the voters, as listed by the latest voters record or leader change.
+        """The node ids of the voters, from the latest voters record or leader change record.
 
-        If the log has neither, the ids of all registered controllers are used. The set is empty if these are lost too.
+        If the log has neither, all registered controllers count as voters. The set is empty if their registrations are
+        lost too.
         """
         self.lost: list[tuple[int, int]] = []
         """The first and last offset of each unreadable range that the loaded snapshot does not cover."""

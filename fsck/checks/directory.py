@@ -55,7 +55,7 @@ class MetadataReport(NamedTuple):
     Voters whose directory id the metadata log does not record are absent.
     """
     sole_replicas: Mapping[TopicPartition, tuple[int, Uuid | None]] = {}
-    """For each partition with a single replica: the broker's id, and the directory's id if known."""
+    """The location of each partition that has only one replica, as (broker id, directory id or None if unknown)."""
     broker_epochs: Collection[int] = ()
 
 
@@ -72,10 +72,10 @@ class DirectoryReport(NamedTuple):
     """The report of each log, except for the metadata log and future replicas."""
     size: int
     missing: Mapping[TopicPartition, int]
-    """The partitions whose log folder is missing, each with its recovery point from the checkpoint file.
+    """The partitions that the checkpoint file lists but whose folder is missing, each with its recovery point.
 
-    A missing folder is not always a loss: after an unclean shutdown, the checkpoint may still list a log that was
-    deleted or moved on purpose. `check_directories` decides whether the log belongs in this directory.
+    This is not always a loss. After an unclean shutdown, the checkpoint may still list a log that was deleted or moved
+    on purpose. `check_directories` decides which case applies.
     """
 
 
@@ -194,9 +194,8 @@ class DirectoryCheck:
         return not has_log_files(names) and (bool(foreign_names(names)) or not is_ours_if_empty)
 
     def _report_nameless(self, folder: str) -> bool:
-        """Adds a note if a folder has segment files, but is not named like a partition.
-
-        Returns whether the folder has segment files.
+        """Checks a folder that is not named like a partition. If it has segment files, reports a note and returns
+        True.
         """
         try:
             has_segments = bool(base_offsets_of(self._files.list_dir(folder)))
@@ -223,9 +222,9 @@ class DirectoryCheck:
             return {}
 
     def _report_short(self, kind: FindingKind, name: TopicPartition, offset: int, told: str, remedy: str = "") -> None:
-        """Reports that a log ends before an offset from a checkpoint file.
+        """Reports the log of partition `name` if it ends before `offset`, which comes from a checkpoint file.
 
-        Does nothing if the log's missing end has already been reported.
+        `told` is the part of the message that says where the offset comes from. Each log is reported at most once.
         """
         log = self._logs.get(name)
         if log is None or offset <= log.end_offset or name in self._ends_reported:
@@ -332,9 +331,10 @@ def _compare_topics(topics: Mapping[str, Uuid], reports: Mapping[str, DirectoryR
 def _check_identities(
     files: ReadableFiles, voters: Mapping[str, Mapping[int, Uuid]], findings: Findings
 ) -> dict[str, MetaProperties]:
-    """Checks each directory's meta.properties, and returns the readable ones by path.
+    """Checks the meta.properties of each log directory, and returns the valid ones by directory path.
 
-    `voters` has the voters from the metadata log in each directory.
+    `voters` has an entry for each directory to check. The entry maps node ids to directory ids, as recorded in that
+    directory's metadata log.
     """
     found: dict[str, MetaProperties] = {}
     for path, known in voters.items():

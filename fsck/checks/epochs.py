@@ -56,7 +56,9 @@ class LeaderEpochCheck:
         self._epoch = _NO_EPOCH
         """The epoch of the last batch that was accepted."""
         self._suspect: _EpochSample | None = None
-        """The previous batch, if its epoch contradicts the checkpoint or the batch before it."""
+        """The previous batch, if its leader epoch was unexpected. The next batch shows whether it or the checkpoint is
+        wrong.
+        """
         self._is_wrong = False
         """Whether the checkpoint has already been reported as wrong. It is reported only once."""
         entries = self._read(files)
@@ -113,10 +115,10 @@ class LeaderEpochCheck:
             self._report_batch(self._suspect)
 
     def _judge(self, suspect: _EpochSample, *, is_alone: bool) -> None:
-        """Reports either the batch or the checkpoint file as wrong, when they disagree about a batch's leader epoch.
+        """Reports a batch (`suspect`) whose leader epoch contradicts the checkpoint file, and decides which is wrong.
 
-        `is_alone` means that the next batch has the expected epoch again, which shows that the batch is the one at
-        fault.
+        The batch is wrong if its epoch is below the previous batch's, or if the next batch has the expected epoch again
+        (`is_alone`). Otherwise the file is wrong.
         """
         if is_alone or suspect.epoch < self._epoch:
             self._report_batch(suspect)

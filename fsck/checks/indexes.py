@@ -48,10 +48,7 @@ class OffsetIndexCheck:
         self._index = index
         self._slot = 0
         self._awaited: int | None = None
-        """The offset in the index entry that is being verified.
-
-        It is reset to None once the scan reaches the batch that ends with this offset.
-        """
+        """The offset of the current index entry, while the check is looking for the batch that ends at this offset."""
         self._next()
 
     def _next(self) -> None:
@@ -117,9 +114,9 @@ class TimeIndexCheck:
         self.is_old = False
         """Whether the index is correct but out of date: it lacks an entry for the segment's largest timestamp."""
         self.is_torn = False
-        """Whether the first index entry has an older timestamp than the first batch.
+        """Whether the start of the index was probably never written to disk, and reads as zeros.
 
-        This happens if the start of the file was never written, and reads as zeros.
+        The sign is that the first entry has an older timestamp than the segment's first batch.
         """
         self._slot = 0
         self._newest = NO_TIMESTAMP

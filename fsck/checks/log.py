@@ -149,9 +149,7 @@ class LogState(NamedTuple):
     recovery_point: int = 0
     log_start_offset: int = 0
     completes_all_indexes: bool = False
-    """Whether the next start adds missing entries to the end of every segment's indexes, as it does for the metadata
-    log.
-    """
+    """Whether the next start will append missing index entries in all segments. It does that for the metadata log."""
 
 
 class LogReport(NamedTuple):
@@ -219,7 +217,7 @@ class LogCheck:
         self._start_offset = max(first_offset, state.log_start_offset)
         self._next_offset = first_offset
         self._is_cut = self._is_end_reported = False
-        """Whether the next start will truncate the log at or before the position that the check has reached."""
+        """Whether the check has reached or passed a position at which the node's next start will truncate the log."""
         self._has_snapshots = bool(snapshot_offsets(names))
         self._producers = ProducerFiles(files, directory, findings, first_offset, self._usable_snapshots(names))
         self._epochs = LeaderEpochCheck(
@@ -227,7 +225,7 @@ class LogCheck:
         )
 
     def _first_to_scan(self) -> int:
-        """Returns the index of the first segment that the next start recovers."""
+        """Returns the list index of the first segment that log recovery will scan when the node next starts."""
         if self._state.is_clean:
             return len(self._segments)
         return sum(segment.base_offset <= self._state.recovery_point for segment in self._segments[1:])

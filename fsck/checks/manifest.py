@@ -32,10 +32,11 @@ def compare_manifest(
     broker_epochs: Collection[int],
     findings: Findings,
 ) -> dict[TopicPartition, LogReport]:
-    """Reports the lost segments that only the manifest reveals. Returns `logs`, updated with these losses.
+    """Reports segments that the directory's manifest file lists but that are lost. Returns `logs` with these losses
+    added.
 
-    `broker_epochs` holds the latest epochs of all brokers, or nothing if they are unknown. It serves to recognize an
-    outdated manifest, which is ignored.
+    An outdated manifest is ignored. To recognize one, its broker epoch is compared with `broker_epochs`, the latest
+    epochs of all brokers. Pass an empty collection if they are unknown.
     """
     found = dict(logs)
     with suppress(OSError):  # The other checks report files that cannot be read.

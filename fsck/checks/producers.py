@@ -133,10 +133,11 @@ class ProducerCheck:
         return None
 
     def _problem_with_missing(self, producer_ids: set[int]) -> str | None:
-        """Checks that a snapshot with `producer_ids` includes every producer that has an open transaction. Returns a
-        description of the problem, or None.
+        """Returns a problem description if a producer snapshot lacks a producer that has an open transaction, or else
+        None.
 
-        Producers without an open transaction may be missing from the snapshot, because they can expire.
+        `producer_ids` are the producers in the snapshot. Other producers may be missing from it, because they can
+        expire.
         """
         for producer_id, known in self._state.producers.items():
             if known.current_txn_first_offset is not None and producer_id not in producer_ids:
@@ -146,8 +147,11 @@ class ProducerCheck:
     # aborted transactions
 
     def compare_aborted(self, entries: Sequence[AbortedTransaction]) -> tuple[str, int] | None:
-        """Compares a segment's transaction index with the aborted transactions in its batches. Call it after the
-        segment's last batch. Returns the first problem and the offset of the abort marker concerned, or None."""
+        """Compares the `entries` of a segment's transaction index with the aborted transactions found in its batches.
+
+        Call this after the segment's last batch. Returns None if they agree. Otherwise returns the first problem, and
+        the offset of that transaction's abort marker.
+        """
         aborted, self._aborted = self._aborted, []
         is_known = self._is_start_known and not self._has_segment_gaps
         self._has_segment_gaps = False

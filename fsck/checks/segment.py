@@ -186,11 +186,10 @@ class SegmentCheck:
 
 
 def problem_with_records(batch: RecordBatch) -> tuple[FindingKind, str] | None:
-    """Checks that the records in a batch with a valid CRC can be decoded, and agree with the batch header. Returns the
-    kind and description of the problem, or None.
+    """Checks that a batch's records can be decoded, and agree with its header. The batch must have a valid CRC.
 
-    Compaction removes records and keeps the others' offsets, so there may be fewer records than offsets. For a batch
-    that is unchanged since it was produced, the C extension checks them without creating objects.
+    Returns the kind and description of the problem, or None. Fewer records than offsets is not a problem, because
+    compaction removes records. A batch without such gaps is checked quickly, by the C extension.
     """
     count, offsets_count = batch.records_count, batch.last_offset_delta + 1
     if not 0 <= count <= offsets_count:

@@ -21,9 +21,9 @@ from protocol.extensions.log_recovery import UNKNOWN, Candidate, PendingElection
 from protocol.ids import TopicPartition
 
 PRODUCER_ID_GAP: Final = 1_000_000_000
-"""How many producer ids `keep-history` skips.
+"""The number of producer ids that `keep-history` skips.
 
-Running producers may have ids from the discarded metadata, and these ids must not be assigned again.
+Running producers may have got their ids from the metadata log that is discarded. These ids must not be assigned again.
 """
 
 
@@ -34,11 +34,11 @@ def list_complete_replicas(partition: PartitionRegistration) -> list[int]:
 
 
 def choose_source(partition: PartitionRegistration, side: Collection[int], absent: Collection[int] = ()) -> int:
-    """Returns the replica whose log a partition keeps after `keep-history`.
+    """Returns the broker whose replica of a partition is kept when `keep-history` resolves a split cluster.
 
-    `side` lists the brokers whose history is kept. Their replicas are preferred even if they lag, because any other
-    replica may have records of the discarded history. The brokers in `absent` are known to have no folder for the
-    partition, and are chosen last.
+    `side` has the brokers that the user chose to keep. They are preferred even if they lag, because other brokers may
+    have records that are to be discarded. The brokers in `absent` have no folder for the partition, and are chosen
+    last.
     """
     ranked = [*list_complete_replicas(partition), *without(partition.replicas, partition.adding_replicas)]
     return min(ranked, key=lambda each: (each in absent, each not in side))
@@ -47,10 +47,10 @@ def choose_source(partition: PartitionRegistration, side: Collection[int], absen
 def choose_sources(
     image: MetadataImage, side: Sequence[int], folders: Collection[TopicPartition]
 ) -> dict[TopicPartition, int]:
-    """Returns, for each partition, the replica whose log is kept after `keep-history`.
+    """Returns, for each partition, the broker whose replica is kept when `keep-history` resolves a split cluster.
 
-    `side` lists the brokers whose history is kept. `folders` are the partitions that have a folder on the first of
-    these brokers.
+    `side` has the brokers that the user chose to keep. `folders` has the partitions that exist on the disks of
+    `side[0]`.
     """
     sources = {}
     for topic, index, partition in image.topics.partitions():

@@ -81,14 +81,14 @@ class KeepPlan(NamedTuple):
 class DiscardPlan(NamedTuple):
     choice: HistoryChoice
     logs: list[LogFolder]
-    """The logs that the next start will probably move aside.
+    """The logs that the node will probably move aside at its next start.
 
-    This is an estimate from the node's own metadata; the actual choice depends on the metadata that the cluster keeps.
+    This is an estimate from the node's own metadata. The real choice is made from the metadata that the cluster keeps.
     """
     imported: HistoryExport | None = None
-    """The metadata that this voter will adopt, exported by the node whose history is kept.
+    """The metadata that this voter will adopt instead of its own, or None.
 
-    None if this node adopts no metadata.
+    It comes from the export file of a node that was chosen in `keep-history`, but is not a voter.
     """
 
 
@@ -145,9 +145,9 @@ def _read_election_epoch(files: Files, folder: str) -> int:
 
 
 def is_complete(metadata: SalvagedMetadata, lost_end: OffsetAndEpoch | None) -> bool:
-    """Whether the metadata log is complete.
+    """Whether the metadata log has lost no records.
 
-    A torn last write does not count as a loss, because any disk snapshot may have one.
+    A partly written last batch does not count as a loss, because any disk snapshot may contain one.
     """
     if metadata.is_beginning_lost or metadata.left_out or metadata.lacks_committed_end:
         return False
@@ -157,10 +157,10 @@ def is_complete(metadata: SalvagedMetadata, lost_end: OffsetAndEpoch | None) -> 
 
 
 def plan_choice(facts: NodeFacts, side: Sequence[int], imported: HistoryExport | None = None) -> KeepPlan | DiscardPlan:
-    """Decides whether this node keeps or discards its metadata. Raises HistoryError.
+    """Decides whether `keep-history` keeps or discards this node's metadata log. Raises HistoryError.
 
-    `side` lists the nodes whose records are kept. The metadata of the first one is kept; if that node is not a voter,
-    one voter gets the metadata as `imported`.
+    `side` has the nodes whose records the user chose to keep. Only `side[0]` keeps its metadata. If that node is not a
+    voter, it exports the metadata to a file, and one voter receives it as `imported`.
     """
     if imported is not None:
         choice = _build_choice(facts)
@@ -197,9 +197,9 @@ def _check_can_import(facts: NodeFacts, side: Sequence[int], imported: HistoryEx
 
 
 def _rank_node(facts: NodeFacts) -> int:
-    """Returns a small number that identifies this node: its position in the list of all voters and brokers.
+    """Returns this node's position in a list of the sorted voters followed by the other brokers.
 
-    The number is unique among the nodes that have the same metadata.
+    Nodes that have the same metadata all get different numbers.
     """
     others = {facts.node_id, *facts.image.cluster.brokers} - set(facts.voter_ids)
     return [*sorted(facts.voter_ids), *sorted(others)].index(facts.node_id)

@@ -63,11 +63,10 @@ def _keep(files: Files, facts: NodeFacts, plan: KeepPlan, stray_name: str, now_m
 
 
 def _export(files: Files, facts: NodeFacts, plan: KeepPlan, stray_name: str, now_ms: int) -> None:
-    """Writes this node's metadata to a file that the operator takes to a voter, and moves this node's metadata log
-    aside.
+    """Exports this node's metadata to a file, which the operator must take to a voter. Moves the metadata log aside.
 
-    The node will later fetch the metadata from the quorum, like any other node. So it cannot finish starting until a
-    voter has imported the file.
+    The node later fetches the metadata back from the quorum. So it cannot finish starting until a voter has imported
+    the file.
     """
     voters = facts.membership.voters
     export = HistoryExport(

@@ -164,8 +164,11 @@ def plan_repair(
     now_ms: int,
     is_only_replica: bool = False,
 ) -> Plan:
-    """Returns the repair steps for the findings, in order. Without `cluster`, other replicas are unknown, so no records
-    are discarded unless `is_only_replica` is set."""
+    """Returns the repair steps for the findings, in order.
+
+    If `cluster` is None, it is unknown whether other brokers have intact replicas. Damaged records are then discarded
+    only if `is_only_replica` is set.
+    """
     planner = _Planner(files, reports, cluster, new_uuid, now_ms, is_only_replica=is_only_replica)
     return planner.plan(findings)
 
@@ -318,7 +321,7 @@ class _Planner:
         self._logs[directory].append(step)
 
     def _known_end(self, directory: str, name: TopicPartition) -> int | None:
-        """Returns a lower bound of the log end offset, from the checkpoints."""
+        """Returns an offset that the log is known to have reached, according to the checkpoint files, or None."""
         log = self._reports[directory].logs.get(name)
         # An implausibly distant offset is itself damaged.
         begins = log.end_offset if log else self._offsets[directory][LOG_START_OFFSET_CHECKPOINT].get(name, 0)

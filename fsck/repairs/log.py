@@ -54,7 +54,7 @@ class LogLocation(NamedTuple):
 
 
 class LogStep:
-    """The repair of one log. `plan` is None if normal recovery is enough; the step then only runs that."""
+    """The step that repairs one log. If `plan` is None, the step only runs normal crash recovery."""
 
     notes: Sequence[str] = ()
 
@@ -120,8 +120,10 @@ class LogStep:
 
     @cached_property
     def _cut_by_a_start(self) -> list[str]:
-        """Returns the names of the segments that normal recovery will truncate or remove, because it cuts the log off
-        after the last valid batch."""
+        """The names of the segment files that normal crash recovery will truncate or remove.
+
+        Recovery cuts the log off where its valid batches end.
+        """
         plan = plan_salvage(self._files, self.path)
         return [*(each.name for each in plan.segments if each.is_changed), *(name for name, _ in plan.removed)]
 
@@ -169,10 +171,10 @@ class LogStep:
             self._remove([PARTITION_METADATA])
 
     def _rebuilt_files(self, names: Sequence[str]) -> list[tuple[int, str]]:
-        """Returns the base offset and suffix of each auxiliary file that log recovery will rebuild.
+        """Returns (base offset, suffix) for each index or producer snapshot that log recovery will rebuild.
 
-        The first producer snapshot of a tiered log is left out. It cannot be rebuilt, because it holds the state from
-        the segments in tiered storage.
+        In a tiered log, the first producer snapshot is left out. It cannot be rebuilt, because its data comes from
+        segments that are only in tiered storage.
         """
         first = remote_end_offset(self._files, self.path)
         return [each for each in _beside(names) if each != (first, SNAPSHOT)]
@@ -230,11 +232,10 @@ class LogStep:
 
 
 def _out_of_the_way(files: Files, path: str, segments: Sequence[SegmentPlan]) -> list[SegmentPlan]:
-    """Gives a misnamed segment a temporary name, if its current name is needed for another segment. Returns the updated
-    plans.
+    """Renames each misnamed segment file whose current name another segment needs. Returns the updated plans.
 
-    The temporary name is the base offset without leading zeros. So if the repair is interrupted, the next run still
-    recognizes the file as a segment.
+    The temporary name is the base offset without leading zeros, such as `500.log`. If the repair is interrupted, the
+    next run still recognizes that file as a segment.
     """
     wanted = {segment.new_name for segment in segments}
     found = []

@@ -82,10 +82,10 @@ class LogPlan(NamedTuple):
     end_offset: int
     """The former log end offset. It must be restored, so that no offset is assigned twice."""
     overlapped: Sequence[LostRange]
-    """The offsets that are lost because two segments overlap: only the dropped segment has intact batches for them.
+    """The offsets that are lost because two segments overlap, and only the dropped segment has batches for them.
 
-    These batches are not merged into the log. Compaction may have removed them from the kept segment on purpose, and
-    restoring them would bring back deleted keys.
+    These batches are not copied into the kept segment. Compaction may have removed them from it on purpose, so copying
+    them could bring back deleted keys.
     """
 
     @property
@@ -239,8 +239,8 @@ class _Salvage:
     def _known_end(self, following: int | None) -> int | None:
         """Returns the offset at which the current segment file should end, or None if that is unknown.
 
-        Normally this is `following`, the first offset of the next file. The last file should end at the log end offset
-        that the caller of `plan_salvage` gave, unless its batches have already reached that offset.
+        Normally this is `following`, the first offset of the next file. For the last file, it is the `end_offset` given
+        to `plan_salvage`, if the batches read so far end before it.
         """
         if following is None and self._end_offset is not None and self._end_offset > self._next_offset:
             return self._end_offset
@@ -273,10 +273,10 @@ class _Salvage:
     # damaged parts
 
     def _settle(self, number: int, file: File, following: int | None) -> None:
-        """Decides what happens to the damaged byte ranges that were found since the last valid batch.
+        """Recovers or discards the damaged byte ranges that were found since the last valid batch.
 
-        If they are a single batch with a damaged header, the batch is corrected and kept. Otherwise their offsets are
-        recorded as lost.
+        If the damage is limited to the header of a single batch, that batch is corrected and kept. Otherwise the
+        offsets in the damaged ranges are recorded as lost.
         """
         broken, self._broken = self._broken, []
         if not broken:
@@ -298,9 +298,9 @@ class _Salvage:
             self._lose(self._next_offset, following)
 
     def _is_in_other_file(self, number: int, batch: RecordBatch) -> bool:
-        """Whether another segment file contains the same batch at the same offset.
+        """Whether another segment file has the same batch at the same offset.
 
-        If so, the batch's offset is not damaged; the two files overlap.
+        That would show that the two files overlap, and that the batch's offset field is not damaged.
         """
         for source in reversed(self._sources):
             if source.name and source is not self._sources[number] and source.first_offset <= batch.base_offset:
@@ -321,10 +321,9 @@ class _Salvage:
     # leader epochs
 
     def _repair_epochs(self) -> None:
-        """Plans to correct the leader epoch of each single batch whose epoch does not lie between those of its two
-        neighbours.
+        """Plans to correct the leader epoch of any batch that is out of order with its two neighbours.
 
-        Epochs never decrease in a log, so such an epoch must be damaged.
+        For example, in the epochs 3, 9, 3, the 9 becomes 3. Epochs never decrease in a log, so the 9 must be damage.
         """
         before = _NO_EPOCH
         for run, following in zip_longest(self._runs, self._runs[1:]):
@@ -357,9 +356,10 @@ def _read_intact_batch(file: File, broken: DamagedRange) -> RecordBatch | None:
 def _restore_batch(
     file: File, broken: DamagedRange, first_offset: int, following: int | None, has_copy: Callable[[RecordBatch], bool]
 ) -> tuple[RecordBatch | None, bool]:
-    """Tries to recover the batch in a damaged range, which is possible if only fields outside its CRC are damaged.
+    """Tries to recover a batch from a damaged byte range. This works if only the fields outside its CRC are damaged.
 
-    Returns the batch or None, and whether the range may hold records that exist nowhere else in the log.
+    Returns a pair. The first item is the corrected batch, or None. The second is False if the range only repeats
+    earlier offsets, so that dropping it loses nothing.
     """
     batch = _read_intact_batch(file, broken)
     if batch is None:
@@ -417,9 +417,9 @@ def _find_sources(files: ReadableFiles, directory: str) -> list[_Source]:
 
 
 def damaged_swaps(files: ReadableFiles, directory: str, names: Sequence[str]) -> list[str]:
-    """Checks the `.swap` segments that a finished compaction has left.
+    """Returns the names of all `.swap` segments from a finished compaction if at least one of them is damaged.
 
-    Returns the names of all of them if any one is damaged, and otherwise an empty list.
+    Returns an empty list if all are intact.
     """
     swaps = [name for name in finished_among(leftovers_among(files, directory, names)) if name.endswith(LOG + SWAP)]
     return swaps if any(_is_damaged(files, f"{directory}/{name}", int(name[:20])) for name in swaps) else []

@@ -27,8 +27,9 @@ TOPICS_PER_POLL: Final = 200
 """The number of topics whose settings one poll refreshes."""
 TOPICS_A_REQUEST: Final = 500
 POLLS_AFTER_CHANGE: Final = 3
-"""How many polls reread a resource's settings after they were altered, since the first broker asked may not have the
-change yet.
+"""The number of polls that read a resource's settings again after a change.
+
+One is not enough, because the broker that responds may not have the change yet.
 """
 OF_TOPIC: Final = 1
 OF_BROKER: Final = 2

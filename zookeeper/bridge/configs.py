@@ -42,7 +42,9 @@ QUOTA_TYPES: Final = frozenset(_KINDS)
 
 
 def seen_path(path: str) -> str:
-    """Returns the path under `SEEN` at which the bridge keeps its copy of a znode's last processed data."""
+    """Returns the path of the bridge's copy of the znode at `path`. The copy has the data that the bridge last
+    processed.
+    """
     return f"{SEEN}/{quote(path[1:], safe='')}"
 
 
@@ -88,10 +90,11 @@ def plan_configs(paths: Iterable[str], cluster: Snapshot, tree: Tree) -> Plan:
 
 
 def _pending_changes(path: str, there: Config, noted: Config, known: Config | None) -> Alter | None:
-    """Returns the changes that a tool has made in a config znode and that the cluster does not have yet, or None.
+    """Returns the request that applies a tool's edits of a config znode to the cluster, or None if none is needed.
 
-    `there` is the znode's content, `noted` the bridge's last copy of it, and `known` the cluster's settings, if they
-    have been read.
+    The edits are the differences between the znode's content (`there`) and the bridge's last copy of it (`noted`).
+    Edits that the cluster already has are left out. `known` has the cluster's settings, or is None if they have not
+    been read.
     """
     changes = {key: value for key, value in there.items() if noted.get(key) != value}
     deletions = [key for key in noted if key not in there]
@@ -102,9 +105,9 @@ def _pending_changes(path: str, there: Config, noted: Config, known: Config | No
 
 
 def _update_copy(tree: Tree, path: str, config: Config) -> list[Change]:
-    """Returns the changes that store `config` in the bridge's copy of a config znode.
+    """Returns the ZooKeeper writes that update the bridge's private copy of a config znode to `config`.
 
-    No copy is kept for a znode without settings, which is the case for most topics.
+    If `config` is empty, as for most topics, no copy is kept.
     """
     return [
         *(

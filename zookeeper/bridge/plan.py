@@ -77,9 +77,10 @@ Operation = CreateTopic | AddPartitions | DeleteTopic | Reassign | Elect | Alter
 
 
 class AdminRequest(NamedTuple):
-    """A request that an old tool has made through ZooKeeper, to be sent to the cluster.
+    """A request that an old tool has made through ZooKeeper, and that the bridge must send to the cluster.
 
-    `if_done` and `if_refused` are the znode changes that tell the tool about each outcome.
+    Afterwards the bridge tells the tool the outcome by changing znodes: with `if_done` on success, and with
+    `if_refused` on rejection.
     """
 
     request: Operation

@@ -157,7 +157,8 @@ def _state(partition: Partition) -> dict[str, Any]:
 def _remove_topic(tree: Tree, name: str) -> Iterator[Change]:
     """Yields the deletions of a topic's znodes.
 
-    The topic's own znode comes last, so that after an interruption the others are still recognized as leftovers.
+    The znode under /brokers/topics is deleted after the config znodes. If the bridge stops midway, that znode shows the
+    next bridge that the topic still needs cleaning up.
     """
     config = f"{TOPIC_CONFIGS}/{name}"
     for path in (config, seen_path(config), topic_path(name)):

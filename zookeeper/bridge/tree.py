@@ -59,7 +59,7 @@ class Tree:
             del self._children[parent][name]
 
     def take(self, change: Change, owner: int) -> None:
-        """Updates the tree with a change that the session `owner` has made in ZooKeeper."""
+        """Applies a change that was made in ZooKeeper to this in-memory copy. `owner` is the session that made it."""
         if change.data is None:
             self.remove(change.path)
         elif change.version is None:

@@ -32,9 +32,9 @@ class ChangedZnodes(NamedTuple):
     topics: set[str]
     configs: set[str]
     notes: list[Change]
-    """The changes that delete the notification znodes under /config/changes.
+    """The deletions of the notification znodes under /config/changes that this poll has read.
 
-    They must be applied after the notifications have been processed.
+    Apply them only after processing the notifications.
     """
 
 
@@ -46,7 +46,10 @@ class ZnodeWatcher:
         self.tree = Tree()
 
     def poll(self) -> ChangedZnodes:
-        """Updates the tree, and returns the possible changes. Raises DisconnectedError."""
+        """Reads the changed znodes into the tree, and returns the topics and settings that may have changed.
+
+        Raises DisconnectedError.
+        """
         changed = self._session.changed()
         if self._session.has_watches:
             self._watched -= {path.rpartition("/")[2] for path in changed}

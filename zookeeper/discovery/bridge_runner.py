@@ -33,10 +33,10 @@ class BridgeRunner:
         self._logged_reason = ""
 
     def ensure(self, session: int) -> None:
-        """Starts the bridge thread unless it is running.
+        """Starts the bridge's thread unless it is running.
 
-        `session` is a counter that increases whenever the node opens a new ZooKeeper session. If it has changed, the
-        thread is restarted, because the bridge then needs a new ZooKeeper client too (see connection.py).
+        `session` counts the ZooKeeper sessions that the node has opened. If it differs from the last call, the thread
+        is restarted, because the bridge needs a new ZooKeeper client too (see connection.py).
         """
         is_recent = time.monotonic() - self._began_s < AGAIN_S
         if self._thread is not None and session == self._session and (self._thread.is_alive() or is_recent):
@@ -100,10 +100,10 @@ class BridgeRunner:
 
 
 def _remove_other_cluster(zookeeper: KazooClient, cluster_id: str) -> None:
-    """Deletes the znodes that a previous cluster's bridge has left behind. This is needed after the cluster
-    `cluster_id` has replaced that cluster in ZooKeeper.
+    """Deletes the znodes that the bridge of a former cluster has left at this ZooKeeper path. `cluster_id` is our own
+    id.
 
-    The bridge's marker znode is deleted last, so that a crash in between is harmless.
+    The znode that names the former cluster is deleted last, so that an interrupted cleanup is resumed.
     """
     from zookeeper.bridge.brokers import FOLDERS
     from zookeeper.bridge.tree import ACTIVE, BRIDGE, content

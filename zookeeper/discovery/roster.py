@@ -21,8 +21,7 @@ NODES: Final = "/barnabas/nodes"
 MEMBERS_MAX: Final = 256
 """The size limit of the cluster's member list in ZooKeeper.
 
-Above this size, members that are neither running nor voters are dropped from the list. They add themselves again when
-they start.
+A longer list loses the members that are not running and are not voters. Such a member adds itself again when it starts.
 """
 ABANDONED_MAX: Final = 64
 
@@ -34,8 +33,10 @@ class Member(Struct, frozen=True):
     advertised: Address
     """The advertised address of the node's inter-broker listener."""
     direct: Address
-    """An alternative address of the node's inter-broker listener, for when `advertised` is unreachable. It combines the
-    controller listener's host with the inter-broker port."""
+    """A fallback address of the node's inter-broker listener, used if `advertised` is unreachable.
+
+    It has the host of the controller listener, and the port of the inter-broker listener.
+    """
     is_generated: bool = False
     """Whether the node's id was assigned through ZooKeeper, rather than set in its configuration."""
 
@@ -77,13 +78,16 @@ class Presence(Struct, frozen=True):
     seen: tuple[str, ...] = ()
     """The tokens (random ids) of the other starting processes that this process has seen in ZooKeeper.
 
-    This serves as a liveness check. A killed process's ephemeral znode remains for a while, so a znode does not prove
-    that its process is alive. Process A knows that process B is alive only once A's token appears in B's `seen`.
+    Processes use this field to prove to each other that they are alive. A znode alone is no proof, because it outlives
+    a killed process for a while. When process A finds its own token in process B's `seen`, it knows that B has run
+    since A started.
     """
 
 
 class View(NamedTuple):
-    """What one poll found in ZooKeeper: the cluster's roster, the other processes, and signs of Apache Kafka."""
+    """What one poll found in ZooKeeper: the cluster's member list, the other running nodes, and any Apache Kafka
+    data.
+    """
 
     roster: Roster | None = None
     others: Sequence[Presence] = ()
@@ -102,10 +106,10 @@ class View(NamedTuple):
 
 
 def lost_voters(voters: Mapping[int, str], present: Sequence[Presence]) -> dict[int, str]:
-    """Returns the voters that have lost their disks, as directory ids by node id.
+    """Returns the voters that have lost their disks, as a map from node id to the lost directory id.
 
-    A voter has lost its disk if a running process has its node id, but none has its directory id. A voter that is not
-    running is not included, since it may still have its disk.
+    A voter's disk counts as lost if the node is running again with a different directory id. A voter that is not
+    running may still have its disk, so it is not included.
     """
     ids, directories = {each.node_id for each in present}, {each.directory for each in present}
     return {voter: directory for voter, directory in voters.items() if voter in ids and directory not in directories}

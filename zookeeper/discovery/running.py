@@ -23,10 +23,9 @@ from zookeeper.discovery.starting import is_taken, why_abandoned, why_not_beside
 LEADERLESS_S: Final = 10.0
 """How long a node waits for Raft to elect a leader, before it concludes that no election can succeed."""
 YOUNG_MS: Final = 10 * 60_000
-"""The age up to which a new cluster gives way to an older one.
+"""How long after its founding a cluster shuts down if an older cluster returns to the same ZooKeeper path.
 
-A new cluster can be founded by mistake while the older cluster cannot reach ZooKeeper. If the older cluster reconnects
-within this time, the new cluster's nodes stop.
+While the older cluster cannot reach ZooKeeper, a node with an empty disk may found a new cluster by mistake.
 """
 
 
@@ -42,14 +41,15 @@ class NodeState(NamedTuple):
     """The highest broker id in this node's metadata."""
     leaderless_s: float
     was_listed: bool
-    """Whether this process has ever seen its own cluster's member list (the roster) in this ZooKeeper."""
+    """Whether this process has ever found its own cluster's member list in ZooKeeper."""
     now_ms: int
 
 
 class KeepRoster(NamedTuple):
-    """The decision to write this member list (`roster`) to ZooKeeper, if it differs from the stored one.
+    """The decision to store the member list `roster` in ZooKeeper, unless it is already there.
 
-    `lost` names the other voters if all of them have lost their disks. The node then makes itself the only voter.
+    `lost` is normally empty. If all other voters have lost their disks, it names them, and this node makes itself the
+    only voter.
     """
 
     roster: Roster
@@ -99,9 +99,10 @@ def _update_roster(own: NodeState, view: View, roster: Roster) -> Roster:
 
 
 def _beside_other(own: NodeState, view: View, theirs: Roster) -> Step:
-    """Decides what a running node does if ZooKeeper has another cluster's roster.
+    """Decides what a running node does if ZooKeeper holds the member list of a different cluster.
 
-    An empty node may have founded that cluster by mistake, while this cluster could not reach ZooKeeper.
+    This can happen while our cluster cannot reach ZooKeeper: a node with an empty disk may then found a new cluster by
+    mistake.
     """
     ours = own.known
     is_mistake = own.was_listed and max(ours.founded_ms, own.now_ms - YOUNG_MS) < theirs.founded_ms
@@ -113,10 +114,12 @@ def _beside_other(own: NodeState, view: View, theirs: Roster) -> Step:
 
 
 def _lost_majority(own: NodeState, view: View, roster: Roster) -> dict[int, str]:
-    """Checks whether all other voters have come back with empty disks, so that this voter must continue alone.
+    """Checks whether this is the only voter that still has its data, because all others have restarted with empty
+    disks.
 
-    Returns their old directory ids by node id if so, and otherwise an empty dict. Both the metadata log and the roster
-    in ZooKeeper list the voters. Either list may be out of date, so the condition must hold for both.
+    If so, returns their old directory ids by node id. Otherwise returns an empty dict.
+
+    The voters are listed both in the metadata log and in ZooKeeper. Either list may be outdated, so both are checked.
     """
     is_voter = own.voters.get(own.node_id) == own.presence.directory
     if not is_voter or own.leaderless_s < LEADERLESS_S or any(each.leads for each in view.others):

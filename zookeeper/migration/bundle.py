@@ -23,8 +23,9 @@ STATIC_QUORUM: Final = MembershipAt(0, None)
 
 
 def snapshot_of(image: MetadataImage, controller_epoch: int) -> OffsetAndEpoch:
-    """Returns the id of the migration's snapshot: the image's record count as the offset, and an epoch above the old
-    controller's.
+    """Returns the id (offset and epoch) of the metadata snapshot that the migration writes.
+
+    The offset is the number of records in `image`. The epoch is one above that of the ZooKeeper-mode controller.
     """
     return OffsetAndEpoch(sum(1 for _ in image_records(image)), controller_epoch + 1)
 

@@ -56,7 +56,7 @@ class OldCluster(NamedTuple):
     release: str
     """The oldest Kafka release that the old brokers might be running.
 
-    The cluster stays compatible with this release, so that it can be rolled back.
+    The migrated cluster stays compatible with that release, so that the migration can be rolled back.
     """
     image: MetadataImage
     ignored_topic_settings: Sequence[str]
@@ -96,10 +96,10 @@ def read_cluster(tree: Tree, brokers: Sequence[OldBroker]) -> OldCluster:
 
 
 def old_release(tree: Tree, brokers: Sequence[OldBroker]) -> str:
-    """Returns the oldest Kafka release that the old brokers may run, from their inter.broker.protocol.version or else
-    from whether topics have ids.
+    """Returns the oldest Kafka release that the old brokers might be running.
 
-    The result may be older than the brokers' real release, which is harmless.
+    The release is taken from inter.broker.protocol.version. If no broker sets that, it is inferred from whether the
+    topics have ids. Guessing too old a release is harmless.
     """
     named = [broker.settings.get("inter.broker.protocol.version", "") for broker in brokers]
     releases = [".".join(text.split("-")[0].split(".")[:2]) for text in named if text]

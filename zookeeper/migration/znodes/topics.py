@@ -106,12 +106,10 @@ def read_reassignments(tree: Tree) -> dict[TopicPartition, tuple[int, ...]]:
 
 
 def read_topics(tree: Tree, cluster_id: str, directory_of: Callable[[int], Uuid]) -> Iterator[TopicImage]:
-    """Converts the topic znodes of a stopped cluster to KRaft topic images.
+    """Converts the topic znodes of a stopped cluster to KRaft topic images. Topics that are being deleted are left out.
 
-    No partition has a leader, and the next leader will get a new epoch. Topics that are being deleted are left out. A
-    topic without an id gets a deterministic one.
-
-    `directory_of` gives the log directory of a broker's replicas.
+    In the result, no partition has a leader, so its next leader gets a new epoch. A topic without an id gets one that
+    is the same in every run. `directory_of` maps a broker id to the id of the log directory for its replicas.
     """
     deleted = set(tree.children(DELETED_TOPICS))
     reassignments = read_reassignments(tree)
@@ -192,10 +190,10 @@ def topic_nodes(tree: Tree, topics: Sequence[TopicImage], controller_epoch: int)
 
 
 def _state(partition: PartitionRegistration, controller_epoch: int) -> bytes:
-    """Returns the data of a partition's state znode for a rollback.
+    """Returns the data to write to a partition's state znode when the migration is rolled back.
 
-    The state names no leader. So the first old controller elects an in-sync replica, in a new leader epoch that no log
-    contains yet.
+    The data names no leader. The ZooKeeper-mode controller therefore elects an in-sync replica when it starts, with a
+    leader epoch that no log contains yet.
     """
     content = {
         "controller_epoch": controller_epoch,
