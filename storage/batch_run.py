@@ -53,8 +53,10 @@ class BatchRun(NamedTuple):
     next_offset: int
     max_timestamp: int
     last_indexed_position: int
-    """The file position of the segment's last batch that has an index entry, after this run has been appended.
-    Likewise, `segment_max_timestamp` and `offset_of_max_timestamp` are the segment's values after the append.
+    """The file position of the last batch that has an offset index entry.
+
+    This field, `segment_max_timestamp` and `offset_of_max_timestamp` describe the whole segment, including the batches
+    of this run.
     """
     segment_max_timestamp: int
     offset_of_max_timestamp: int

@@ -99,13 +99,12 @@ def end_of_batches(file: File, position: int, end: int, next_offset: int) -> tup
 
 
 def end_of_first_record(file: File, position: int, end: int, offset: int, wait: bool) -> int | None:
-    """Finds the first batch that is sure to contain a record at or after `offset`, and returns the file position where
-    that batch ends.
+    """Returns the file position after the first batch that is sure to contain a record at or after `offset`.
 
-    The search covers the file positions from `position` to `end`, and returns None if it finds no such batch.
-    Transaction markers do not count as records in the first `_SEARCH_BYTES`. Beyond that they do, which keeps the
-    search short if compaction has left a long run of markers. If `wait` is False, raises BlockingIOError instead of
-    waiting for the disk.
+    The search covers the file positions from `position` to `end`, and returns None if it finds no such batch. It skips
+    transaction markers, but only within the first `_SEARCH_BYTES`. After that it stops at a marker too, so that a long
+    run of markers in a compacted log cannot make it slow. If `wait` is False, raises BlockingIOError instead of waiting
+    for the disk.
     """
     markers_end = position + _SEARCH_BYTES
     while end - position >= HEADER_BYTES:

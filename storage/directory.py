@@ -188,8 +188,8 @@ class LogDirectories:
     def _remove_stale_marker(self, directory: LogDirectory) -> None:
         """Removes the clean shutdown marker if the broker has run again since it was written.
 
-        Such a marker remains when a running node's files are copied over an older copy. It would make the logs open
-        without recovery.
+        For example, someone copies a stopped node's directory, and later copies the running node's files into the same
+        place. The marker from the first copy remains, and would make the logs open without recovery.
         """
         marker = directory.file(checkpoints.CLEAN_SHUTDOWN)
         if self._files.exists(marker):
@@ -293,8 +293,10 @@ class LogDirectories:
     # loading
 
     def broker_epoch_at_clean_shutdown(self) -> int | None:
-        """Returns the broker epoch of the last clean shutdown, or None unless all directories record the same one
-        (KIP-966).
+        """Returns the broker epoch of the last clean shutdown (KIP-966).
+
+        Returns None if any log directory is offline, lacks the clean shutdown marker, or has a different epoch than the
+        others.
         """
         epochs = set()
         for directory in self.directories.values():
@@ -603,9 +605,8 @@ class LogDirectories:
         return self._rename_aside(log, kind, now_ms)
 
     def take_duplicate_log(self, topic_partition: TopicPartition, topic_id: Uuid) -> None:
-        """Makes the log with this topic id the partition's current log, if that log is in `duplicate_logs`. The two
-        logs swap places.
-        """
+        """Looks in `duplicate_logs` for the partition's log with this topic id, and makes it the current log. The
+        former current log moves to `duplicate_logs`. Does nothing if there is no match."""
         for log in self.duplicate_logs:
             if log.topic_partition == topic_partition and log.topic_id == topic_id:
                 self.duplicate_logs.remove(log)
@@ -647,7 +648,8 @@ class LogDirectories:
                 self._note_if_foreign(original)
 
     def free_name(self, future: Log) -> None:
-        """Makes sure that the folder name is free which a future log (KIP-113) will get when its move ends.
+        """Frees the folder name `<topic>-<partition>` in the log directory of a future log (KIP-113). The future log is
+        renamed to that name when its move ends.
 
         Raises ForeignFolderError if a user's folder has that name.
         """
@@ -770,7 +772,7 @@ class LogDirectories:
             self._to_remove.append(Deletion([copy.directory], now_ms, copy.close_files()))
 
     def delete_stray(self, log: Log, now_ms: int) -> None:
-        """Deletes a log that a copy has replaced."""
+        """Schedules the deletion of a stray log that `adopt_copy` has replaced."""
         path = self.of(log).file(marked_name(log.topic_partition, DirectoryKind.DELETE, self._new_uuid()))
         self._rename(log, log.directory, path)
         self.forget_folders({log.directory})
@@ -814,8 +816,8 @@ class LogDirectories:
     # checkpoints
 
     def note(self, log: Log) -> None:
-        """Records the log's recovery point, log start offset and first dirty offset for the next checkpoint. Other logs
-        keep their last recorded values. A deleted or stray log is left out."""
+        """Records the log's recovery point, log start offset and first dirty offset, so that the next checkpoint writes
+        them. Does nothing for a deleted or stray log."""
         name = log.topic_partition
         if self.logs.get(name) is log or self.future_logs.get(name) is log:
             self.of(log).note(log)
@@ -825,17 +827,20 @@ class LogDirectories:
             self.of(log).note(log)
 
     def begin_checkpoint(self, directory: LogDirectory) -> CheckpointJob | None:
-        """Returns a job that writes the recorded offsets, or None if earlier jobs already cover them."""
+        """Returns a job that writes the directory's checkpoints, or None if nothing has changed since the previous job
+        was created."""
         if directory.requested_changes == directory.changes and not directory.is_checkpoint_due:
             return None
         return self._checkpoint(directory)
 
     def checkpoint_before_truncation(self, log: Log, offset: int) -> CheckpointJob | None:
-        """Prepares a truncation by lowering the log's offsets in the checkpoints. Returns the job that writes them,
-        which must run before `log.truncate_to(offset)`.
+        """Lowers the log's recovery point and first dirty offset in preparation for a truncation to `offset`.
 
-        Returns None if the checkpoints do not exceed that offset anyway. From this call on, every checkpoint has the
-        lowered values, even one that is written for another log before the truncation.
+        Returns a job that writes the lowered values to the checkpoints. Run it before `log.truncate_to(offset)`.
+        Returns None if the checkpointed values are already low enough.
+
+        All logs of a directory share its checkpoint files, so another log may cause a write before the truncation
+        happens. The values are lowered in memory right away, so that write cannot bring the old values back.
         """
         directory = self.of(log)
         point = log.truncation_point(offset)

@@ -68,33 +68,30 @@ class LogDirectory:
         self.manifests: dict[TopicPartition, LogManifest] = {}
         self.broker_epoch = NO_EPOCH
         self.changes = 0
-        """A counter of the changes to the data that the checkpoints and the manifest store."""
+        """A counter that is incremented whenever the data for the checkpoints or the manifest changes."""
         self.requested_changes = 0
-        """The value of `changes` that the checkpoint jobs created so far will cover."""
+        """The value of `changes` when the latest checkpoint job was created."""
         self.written_changes = -1
-        """The value of `changes` that the checkpoints on disk cover."""
+        """The value of `changes` that was last written to the checkpoints on disk."""
         self.written_first_dirty_offsets: dict[TopicPartition, int] = {}
         """The contents of the cleaner checkpoint on disk. It rarely changes, so most writes can be skipped."""
         self.written_manifest: tuple[int, dict[TopicPartition, LogManifest]] | None = None
         self.is_checkpoint_due = False
         """Whether a checkpoint failed on a full disk, so that the files on disk are out of date."""
         self.gone: dict[TopicPartition, int] = {}
-        """The logs that have left this directory, but that the checkpoints on disk may still list. The values are
-        sequence numbers for `forget_gone`. A new log with the same name can be created only after the old one is out of
-        the checkpoints.
+        """The logs that were removed from this directory, but may still be listed in its checkpoint files. Each maps to
+        a sequence number for `forget_gone`.
+
+        Before a new log with one of these names is created, the checkpoints must be rewritten without the old log.
         """
         self.gone_number = 0
         """The sequence number of the log that was last added to `gone`."""
         self.missing: dict[TopicPartition, tuple[int, int | None]] = {}
-        """The logs that had records at the clean shutdown, but were not found at startup.
-
-        Each maps to its end offset and its checkpointed log start offset.
-        """
+        """The logs that had records at the clean shutdown, but were not found at startup. Each value is (end offset,
+        checkpointed log start offset)."""
         self.missing_after_crash: dict[TopicPartition, int] = {}
-        """The recovery points of the logs that were not found after a crash.
-
-        The node may have deleted those logs itself.
-        """
+        """The logs that were not found at startup after a crash, each with its checkpointed recovery point. They are
+        not necessarily lost, because the node may have deleted them just before the crash."""
 
     @property
     def id(self) -> Uuid | None:

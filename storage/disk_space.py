@@ -73,7 +73,8 @@ class DiskSpace:
         self._files = files
         self._setting = reserved_bytes
         self._refused_bytes = 0
-        """The size of the first refused append. The disk counts as full until that many bytes fit."""
+        """The size of the append that was refused when the disk became full. The disk counts as full until it has room
+        for that many bytes again."""
         self._lock = threading.Lock()
 
     @property

@@ -45,13 +45,18 @@ class DiskTimer:
         """
         self._longest = -math.inf, 0.0
         self.oldest_native_sync_s: Callable[[], float] | None = None
-        """A callback that returns the age of the oldest sync running in native code.
+        """A callback that returns the age in seconds of the oldest sync that is still running in the C extension.
 
-        The code that sets this callback must also report its finished syncs with `add_sync`.
+        This class cannot time those syncs itself. So the code that sets the callback must also call `add_sync` for each
+        of them when it finishes.
         """
 
     def time_write(self, write: Callable[[], T]) -> T:
-        """Runs `write`, and tracks how long it has been pending. Each sync nested in it restarts that time."""
+        """Runs `write`, and tracks how long it has been running.
+
+        If `write` makes timed syncs, the time restarts at each sync. So a job with many quick syncs does not look like
+        one call that hangs.
+        """
         thread = get_ident()
         is_nested = thread in self._started_s
         self._started_s[thread] = self._monotonic()
@@ -81,8 +86,8 @@ class DiskTimer:
     def describe(self, responsive_s: float) -> DiskHealth:
         """Returns the disk's current latency figures.
 
-        `responsive_s` is how long the process has been running without a stall. It caps the age of a pending call, so
-        that a paused process does not look like a hung disk.
+        `responsive_s` is the time since the process last stalled. A running sync or write is never reported as older
+        than that. Otherwise a process that was paused would mistake the pause for a hung disk.
         """
         started, syncs = self._started_s.copy(), self._syncs.copy()
         now_s = self._monotonic()

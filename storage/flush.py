@@ -107,9 +107,9 @@ class FlushJob:
         Raises StorageError if a sync fails, and TransientStorageError if the disk is too full to write an index or
         another small file.
 
-        `synced_parents` is the set of log directories that are already synced, and this job adds to it. Several jobs
-        can share one set, so that their log directory is synced only once. All of them must then be created before the
-        first one runs.
+        `synced_parents` lets several jobs share one sync of their log directory. A job skips that sync if the directory
+        is in the set, and otherwise adds the directory after syncing it. Jobs that share a set must all be created
+        before the first of them runs.
         """
         synced_parents = set() if synced_parents is None else synced_parents
         try:
@@ -286,7 +286,8 @@ class UnsyncedChanges:
             self.discard_flush()
 
     def discard_flush(self) -> None:
-        """Makes `end_flush` ignore the running flush job, because the log is about to remove data that the job syncs.
+        """Makes `end_flush` ignore the running flush job. Call this before the log removes data that the job is
+        syncing.
 
         The next flush repeats the job's writes.
         """

@@ -77,9 +77,10 @@ class LeaderEpochs:
         return True
 
     def lower_start(self, epoch: int, offset: int) -> None:
-        """Moves the start offset of `epoch` back to `offset`.
+        """Moves the start offset of `epoch` back to `offset`, which shortens the previous epoch.
 
-        Does nothing unless `offset` lies inside the epoch directly before `epoch`, after that epoch's start.
+        Does nothing unless `offset` lies between the start offsets of the previous epoch and of `epoch`, both
+        exclusive.
         """
         slot = bisect_right(self._start_offsets, offset)
         if 0 < slot < len(self._epochs) and self._epochs[slot] == epoch and self._start_offsets[slot - 1] < offset:
@@ -87,8 +88,11 @@ class LeaderEpochs:
             self._on_change()
 
     def end_offset_for(self, epoch: int, log_end_offset: int) -> OffsetAndEpoch:
-        """Returns the end offset and the number of the latest leader epoch that is not above `epoch`, as for
-        OffsetsForLeaderEpoch. Returns (-1, -1) if that is unknown.
+        """Returns where a leader epoch ends, for an OffsetsForLeaderEpoch response. Returns (-1, -1) if that is
+        unknown.
+
+        If the log does not have `epoch`, the closest earlier epoch is used. For example, if epoch 2 starts at offset 0
+        and epoch 5 at offset 100, then the result for epoch 4 is offset 100 with epoch 2.
         """
         epochs = self._epochs
         if epoch == UNDEFINED_EPOCH:

@@ -52,8 +52,8 @@ def base_offsets_of(names: Iterable[str]) -> list[int]:
 
 
 def foreign_among(names: Iterable[str]) -> list[str]:
-    """Returns the names that stop Apache Kafka from starting: they have a log file's extension but do not begin with an
-    offset."""
+    """Returns the file names that would make Apache Kafka fail to start, such as `notes.log`. These names have the
+    extension of a log's file, but do not begin with an offset."""
     return [name for name in names if _KAFKAS.fullmatch(name) and not re.match(r"\d{20}\.", name, re.ASCII)]
 
 
@@ -72,11 +72,13 @@ def finished_among(leftovers: Sequence[str]) -> list[str]:
 
 
 def find_short_swaps(files: ReadableFiles, directory: str, finished: Sequence[str]) -> list[str]:
-    """Returns the files of each `.swap` segment that ends earlier than the intact segment that it would replace.
+    """Returns the files of each `.swap` segment that ends at a lower offset than the intact segment that it would
+    replace. The caller discards these files.
 
-    Such a swap can appear when a running node is copied twice into the same folder, and compaction has merged newer
-    records into the segment in between. It can also be left by a crash, and then the segment still has all of its
-    records. In both cases the swap can safely be discarded.
+    There are two causes. First, a running node may have been copied twice into the same folder. The `.swap` file is
+    then from the first copy, and compaction has since merged newer records into the segment. Second, a crash may have
+    interrupted a swap, and the segment then still has all its records. In both cases, discarding the `.swap` file loses
+    nothing.
     """
     short = {name[:20] for name in finished if name.endswith(LOG + SWAP) and _is_short(files, directory, name)}
     return [name for name in finished if name[:20] in short]
@@ -133,10 +135,10 @@ def tidy(files: Files, directory: str, names: list[str]) -> list[str]:
 
 
 def remove_cleaned(files: Files, directory: str) -> None:
-    """Removes the `.cleaned` files of an unfinished compaction pass from the folder of a log that is in use.
+    """Removes the `.cleaned` files that an unfinished compaction pass has left in an open log's folder.
 
-    At startup, a `.cleaned` file marks all later `.swap` files as unfinished. So none may be left when the next pass
-    swaps in its segments.
+    They must be gone before the next pass swaps in its segments. Otherwise a crash during that swap would be handled
+    wrongly: at startup, a `.cleaned` file causes all `.swap` files with later offsets to be discarded as unfinished.
     """
     with suppress(FileNotFoundError):  # The log has been deleted, or is on its way to another name.
         for name in leftovers_among(files, directory, files.list_dir(directory)):
@@ -254,7 +256,8 @@ def _pieces(source: File, base_offset: int, path: str) -> list[tuple[int, int, i
 def copy_range(files: Files, source: File, path: str, start: int, end: int, *, first: int = 0) -> None:
     """Copies the bytes from `start` to `end` of `source` into a new file, and syncs it.
 
-    `first` only changes the order of the work: the bytes from that position on are copied before the earlier ones.
+    The copying begins at the position `first` and continues to `end`. The bytes before `first` are copied last. `first`
+    has no effect on the content of the new file.
     """
     target = files.open(path, exclusive=True)
     for position in sorted(range(start, end, COPIED_BYTES), key=lambda each: each + COPIED_BYTES <= first):

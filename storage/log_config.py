@@ -30,10 +30,10 @@ class LogConfig(msgspec.Struct, frozen=True, kw_only=True):
     deletes_old_segments: bool = True
     """Whether cleanup.policy has `delete`."""
     is_tiered: bool = False
-    """Whether remote.storage.enable is set.
+    """Whether remote.storage.enable is set. The oldest segments may then be in remote storage only.
 
-    The oldest segments may then be in remote storage only. The leader uses the log start offset and the leader epochs
-    to find its remote segments, and deletes those that lie before the log start offset or the first epoch.
+    The leader finds its remote segments by means of the log start offset and the leader epochs. It deletes every remote
+    segment that lies before the log start offset or before the first epoch.
     """
     has_remote_store: bool = False
     """Whether this node can use remote storage.

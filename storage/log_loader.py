@@ -201,10 +201,10 @@ class LogLoader:
         return f"{self._directory}/{name}"
 
     def _list_unsynced_files(self) -> list[str]:
-        """Returns the names of the log's files that may have had unsynced writes, which Linux writes back in the
-        background.
+        """Returns the names of the log's files that the previous process may have written without syncing them.
 
-        All other files are synced as soon as they are written.
+        These are the segments, indexes and producer snapshots from the recovery point on, and `partition.metadata`.
+        Linux writes such files to the disk in the background. All other files are synced as soon as they are written.
         """
         names = self._files.list_dir(self._directory)
         # The segment that ends at the recovery point may have been rolled since the last flush.
@@ -362,13 +362,13 @@ class LogLoader:
         return None
 
     def _confirm_end(self, segments: list[Segment], found: int | None) -> int | None:
-        """Returns the log's end after a clean shutdown, or None if the log needs recovery.
+        """Returns the log end offset after a clean shutdown, or None if the log needs recovery.
 
-        `found` is the offset at which the log's batches end now. The checkpoint says where they ended at the shutdown.
-        If that is later, the offsets in between are marked as missing.
+        `found` is the offset at which the log's batches end now. The recovery point checkpoint says where they ended at
+        the shutdown. If the checkpoint is higher, the offsets in between are marked as missing.
 
-        The checkpoint has no checksum, so it needs confirmation: either the shutdown wrote a producer snapshot at the
-        same offset, or the file of the last segment (or of every segment) is gone.
+        The checkpoint has no checksum, so it is believed only with further evidence: the shutdown wrote a producer
+        snapshot at the same offset, or the last segment's file is gone, or the log has no segment at all.
         """
         expected = self._recovery_point
         is_confirmed = expected in self._producer_state.snapshots.offsets or not segments
@@ -480,11 +480,11 @@ class LogLoader:
             self._rewritten.rewrite_small_file(self._producer_state.snapshots.path(self._rewrite_from))
 
     def _sync_roll_at(self, recovery_point: int, segments: list[Segment]) -> None:
-        """Syncs the log's folder if a segment begins at the recovery point, and the manifest does not know of that roll
-        yet.
+        """Syncs the log's folder if the previous process may have died between a segment roll and the next flush.
 
-        The next manifest will list the previous segment as closed, so the new segment's file name must be durable
-        first. It may not be, if the process died between the roll and the next flush.
+        The signs of that are a segment that begins at the recovery point, and a manifest that does not yet list the
+        segment before it as closed. The next manifest will list it as closed, which is only correct once the new
+        segment's file name is on disk.
         """
         rolled = {each.base_offset for each, following in pairwise(segments) if following.base_offset == recovery_point}
         if self._is_partition and rolled - dict(self._manifest.sizes).keys():
@@ -568,9 +568,10 @@ def _end_of(segment: Segment, position: int) -> tuple[int, int]:
 def _seam_problem(next_offset: int, following: int | None, *, is_unsealed: bool) -> str | None:
     """Checks that two consecutive segments fit together, and returns a description of the problem, or None.
 
-    The first segment's batches end at `next_offset`, and the second segment begins at `following`. A gap between them
-    is a problem only if the first was never sealed: a power failure has then lost its unsynced end. Such a gap must not
-    stay in the log, because no replica would notice it. Any other gap comes from compaction.
+    The first segment's batches end at `next_offset`, and the second segment begins at `following`. An overlap is always
+    a problem. A gap normally comes from compaction, and is fine. But if the first segment was never sealed, the gap
+    means that a power failure has lost the segment's unsynced batches. Such a gap must not stay in the log, because no
+    replica would notice it.
     """
     if following is None or next_offset == following:
         return None

@@ -125,11 +125,12 @@ def rebuild_leader_epochs(epochs: LeaderEpochs, segments: Sequence[Segment], epo
 
 
 def confirmed_start_offset(directory: str, checkpointed: int, epochs: LeaderEpochs) -> int:
-    """Returns the checkpointed log start offset after a clean shutdown, checked against the leader epochs.
+    """Returns the log start offset to use after a clean shutdown. This is `checkpointed`, unless that value looks
+    damaged.
 
-    After a clean shutdown, the first leader epoch begins at the log start offset. If the checkpoint is higher, the
-    epoch's offset is returned instead. The checkpoint has no checksum, and a damaged value would make all replicas
-    delete records.
+    The checkpoint has no checksum, and a value that is too high would make all replicas delete records. So it is
+    compared with the start of the first leader epoch, which equals the log start offset after a clean shutdown. The
+    lower of the two is returned.
     """
     earliest = epochs.earliest
     if earliest is None or checkpointed <= earliest.start_offset:

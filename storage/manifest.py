@@ -59,16 +59,16 @@ class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     lost_start: LostStart | None = None
     producers_gap_end: int = 0
     confirmed_producers: Mapping[int, int] = {}
-    """A copy of `ProducerState.confirmed_offsets`. For each producer id, it has the last offset of a batch that another
-    replica has confirmed to be the producer's latest.
-    """
+    """A saved copy of `ProducerState.confirmed_offsets`. It maps a producer id to the last offset of the producer's
+    latest batch, if another replica has confirmed that no later batch exists."""
     tombstones_due_ms: int | None = None
     """When the last tombstone in the compacted part of the log expires; 0 if there is none, and None if unknown."""
 
     def without_deleted(self, names: Collection[str]) -> LogManifest:
-        """Returns the manifest without the segments that the node itself was deleting or replacing.
+        """Returns a copy of this entry without the segments that the node was deleting or replacing when it stopped, so
+        that they are not reported as lost.
 
-        `names` lists the log's folder.
+        `names` are the file names in the log's folder.
         """
         is_swapping = any(name.endswith(SWAP) for name in names)
         replaced = {name.partition(".")[0] + LOG for name in names if name.endswith(REPLACED)}

@@ -33,7 +33,8 @@ def page_cache_id(path: str) -> str | None:
 
 
 def is_other_file(first_id: str | None, second_id: str | None) -> bool:
-    """Whether two page cache ids have different inode numbers, so that one file is a copy of the other."""
+    """Whether two results of `page_cache_id` for one path belong to different files, as when the file was replaced by a
+    copy. This compares their inode numbers, and is False if either id is None."""
     return first_id is not None and second_id is not None and first_id.split()[2:3] != second_id.split()[2:3]
 
 

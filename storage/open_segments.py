@@ -39,9 +39,8 @@ class OpenSegments:
         self._segments_max = segments_max
         self._on_scarce: Callable[[int], None] | None = None
         self.aborts_version = object()
-        """A token that is replaced whenever a segment gains its first aborted transaction, so that logs can cache
-        which segments have any.
-        """
+        """A cache key for the list of segments with aborted transactions, which each log keeps. The object is replaced
+        whenever any segment gets its first aborted transaction, which invalidates those lists."""
         self.is_given_up = False
         """Whether the node was told to stop while it was still starting. Log recovery then aborts, and the next start
         repeats it.
@@ -60,9 +59,10 @@ class OpenSegments:
 
     @property
     def is_scarce(self) -> bool:
-        """Whether the limit on open files is reached, so that opening one closes another.
+        """Whether the limit on open segment files is reached, so that opening one file closes another.
 
-        A reader that then keeps a file open, for example until a client has received its data, exceeds the limit.
+        Readers should then avoid keeping a file open, for example until a client has received its data. Such a file
+        would exceed the limit.
         """
         return len(self._active) >= self._active_max or len(self._segments) >= self._segments_max < SEALED_MAX
 

@@ -38,10 +38,8 @@ SPILL_ENTRIES: Final = 1024
 They fill whole pages in both index files; to write part of a page, the kernel would read it first.
 """
 _OVERLAP: Final = 2
-"""The number of entries from each neighbouring page that are read along with an index page.
-
-A lookup may need the two entries at or below its key.
-"""
+"""How many extra entries are read before and after an index page. A lookup may need the last two entries at or below
+its key, and they may lie on the previous page."""
 
 Entries = TypeVar("Entries", OffsetIndex, TimeIndex)
 

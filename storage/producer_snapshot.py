@@ -187,7 +187,8 @@ class ProducerSnapshots:
     def remove_strays(self, segment_base_offsets: Collection[int]) -> None:
         """Deletes the snapshots whose offset is not the base offset of any segment.
 
-        The exception is a snapshot beyond the last segment's base offset, which a clean shutdown writes.
+        The newest snapshot is kept if it lies beyond the last segment's base offset, because a clean shutdown writes a
+        snapshot at the log end offset.
         """
         self.reload()
         strays = [offset for offset in self.offsets if offset not in segment_base_offsets]

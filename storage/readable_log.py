@@ -67,8 +67,10 @@ class ReadableLog:
     _last_check = (-1, 0)
     """The offset that `check_last_read` last checked, and the number of consecutive calls that saw that offset."""
     last_read_offset: int | None = None
-    """The offset at which a reader last read older records, as opposed to the latest appends. `check_last_read` checks
-    the batches there, in case the reader is stuck at a damaged one.
+    """The start offset of the latest read that was not at the end of the log, or None.
+
+    A consumer that is stuck at a damaged batch keeps reading the same offset. So `check_last_read` checks the batches
+    at this offset.
     """
     on_suspicion: Callable[[TopicPartition, int], None] | None = None
     _open_segments: OpenSegments
@@ -171,10 +173,10 @@ class ReadableLog:
         return self._empty_slice(max_offset, segments, len(segments) - 1)
 
     def _check_replaced(self, segments: Sequence[Segment], error: OSError) -> None:
-        """Handles a read error.
+        """Decides whether a failed read can be retried. Returns normally if so, and otherwise raises an error.
 
-        Returns normally, so that the caller retries, if the file is missing because these segments were deleted or
-        replaced. Otherwise it raises.
+        A read can be retried if its file was not found and the log's segment list is no longer `segments`. Retention or
+        compaction has then deleted or replaced the segment during the read.
         """
         if isinstance(error, BlockingIOError):
             raise error
@@ -290,10 +292,11 @@ class ReadableLog:
         return LogSlice(None, 0, 0, first_offset=offset, segments=segments, number=number, directory=self.log_dir)
 
     def start_of_gap(self, offset: int) -> int:
-        """Finds the active segment's first batch at or after `offset`. If unused offsets precede that batch, returns
-        the first of them, and otherwise `offset`.
+        """Returns the first offset of the offset gap that contains `offset` or ends at it. Returns `offset` itself if
+        there is no such gap in the active segment.
 
-        This may block on the disk.
+        For example, if one batch ends with offset 9 and the next begins at 20, the result is 10 for the offsets 10 to
+        20. This may block on the disk.
         """
         segment = self.segments[-1]
         with suppress(OSError, ApiError):
@@ -351,9 +354,11 @@ class ReadableLog:
     def aborted_in(self, log_slice: LogSlice, start_offset: int, *, wait: bool = True) -> list[AbortedTransaction]:
         """Returns the aborted transactions with records in the slice, from `start_offset` on.
 
-        The lookup uses the segments as they were when the slice was read. If compaction has replaced them since, the
-        new segments no longer list the aborted records that the slice still contains. Without `wait`, BlockingIOError
-        is raised instead of waiting for the disk.
+        The lookup uses the segments from the time when the slice was read, not the log's current segments. Compaction
+        may have removed aborted records since then, along with their index entries, but the slice still contains those
+        records.
+
+        If `wait` is False, raises BlockingIOError instead of waiting for the disk.
         """
         segments, number = log_slice.segments, log_slice.number
         with_aborts = self._find_segments_with_aborts(segments)

@@ -22,8 +22,9 @@ _SINGLE_WRITES_MAX: Final = 16
 def append_replicated(log: Log, records: Buffer, leader_epoch: int, now_ms: int) -> int | None:
     """Appends fetched batches one by one on the fast path, and returns how many bytes it appended.
 
-    It stops at the first batch that needs `Log.append_as_follower`. If any batch is damaged, incomplete, or does not
-    continue the log in `leader_epoch`, it appends nothing and returns None. Needs the C extension.
+    It stops at the first batch that the fast path cannot handle. The caller appends the rest with
+    `Log.append_as_follower`. All batches are checked first: if any is damaged, incomplete, or not the log's next batch
+    in `leader_epoch`, nothing is appended and the result is None. Needs the C extension.
     """
     batches = native.read_replicated(records, log.log_end_offset, leader_epoch, crc32c)
     if batches is None:

@@ -67,10 +67,11 @@ def count_deletable(
 
 
 def expiry_period(segment: Segment, config: LogConfig) -> int:
-    """Returns the number of the period in which a segment expires. Each period is a tenth of retention.ms long.
+    """Returns the number of the time period in which a segment expires. Each period is a tenth of retention.ms long.
 
-    Compaction merges only segments of the same period, because a merged segment expires with its newest record. Kafka
-    keeps merging newer segments into the oldest one, so the old keys of a small `compact,delete` topic never expire.
+    Compaction merges only segments of the same period. The reason is that a merged segment expires only when its newest
+    record does, so merging delays the expiry of its older records. Kafka has no such rule, and keeps merging newer
+    segments into the oldest one. There, the old keys of a small `compact,delete` topic never expire.
     """
     if not config.deletes_old_segments or config.retention_ms < 0:
         return 0

@@ -65,9 +65,8 @@ class CheckBudget:
     def __init__(self, size: int, *, may_have_failed_sync: bool = False) -> None:
         self._left_bytes = size
         self.may_have_failed_sync = may_have_failed_sync
-        """Whether an earlier process may have had a write error that Linux will report at a file's next sync.
-        `clear_old_errors` handles such errors.
-        """
+        """Whether a write of an earlier process may have failed. Linux would report that old error at the file's next
+        sync, so `clear_old_errors` has to run first."""
 
     def take(self, size: int) -> bool:
         size = max(size, LOG_CHECK_BYTES_MIN)
@@ -78,8 +77,10 @@ class CheckBudget:
 
 
 AFTER_FAILED_SYNC: Final = CheckBudget(UNLIMITED, may_have_failed_sync=True)
-"""An unlimited budget, with which all recovered data is read back. It is the default, because an earlier sync must be
-assumed to have failed unless the run state file shows otherwise.
+"""An unlimited budget, with which all recovered data is read back.
+
+This is the safe default. A smaller budget is used only if the run state file shows that no disk has failed in the
+previous run.
 """
 
 
@@ -104,8 +105,8 @@ def clear_old_errors(files: Files, directory: str, names: Iterable[str]) -> None
     """Syncs each of the named files, so that Linux reports and clears any write error from an earlier process. Raises
     OSError.
 
-    If a file other than a `.log` file has such an error, it is rewritten and checked at once. The caller does the same
-    for the unsynced batches in `.log` files.
+    A file with such an error must be written again. This function does that for indexes and other small files. For
+    `.log` files it is left to the caller, which rewrites their unsynced batches.
     """
     failed = RewrittenData(files)
     for name in names:
@@ -334,9 +335,10 @@ def _is_small_file_lost(files: Files, path: str) -> bool:
 
 
 def _is_segment_lost(segment: Segment) -> bool:
-    """Whether the disk lacks a segment's rewritten data even after a sync.
+    """Syncs a segment, and returns whether the disk still lacks the batches that recovery has written again.
 
-    A segment that was deleted or truncated meanwhile is not lost; after a truncation, the next flush checks again.
+    Returns False if the segment was deleted or truncated in the meantime. After a truncation, the next flush repeats
+    the check.
     """
     ranges = segment.rewritten
     try:

@@ -35,12 +35,12 @@ class AbortedTransaction(NamedTuple):
 
     @property
     def decided_up_to(self) -> int:
-        """An offset before which all transactions had ended when this one was aborted. So no later entry of the index
-        begins before it.
+        """An offset below which no transaction was still open after this one was aborted. So all later entries of the
+        index have their first offset at or above it.
 
-        It is the entry's last stable offset, capped at the offset after the marker. The cap is needed for indexes that
-        an Apache Kafka follower wrote. If such a follower appends several transactions of one producer at once, it can
-        store a last stable offset beyond the start of that producer's next transaction.
+        Normally this is the entry's last stable offset. It is capped at the offset after the marker, because an Apache
+        Kafka follower can store a last stable offset that is too high. That happens when the follower appends several
+        transactions of one producer at once.
         """
         return min(self.last_stable_offset, self.last_offset + 1)
 

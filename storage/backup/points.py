@@ -96,12 +96,13 @@ class PartitionBackup(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     Even an incremental point lists all gaps that end after `start_offset`.
     """
     needs_upload: bool = False
-    """Whether the partition must be uploaded again, because a restore skipped damaged data and the log now differs
-    from `ranges`.
-    """
+    """Whether the whole partition must be uploaded again, because its log may differ from the batches in `ranges`. For
+    example, a restore may have skipped damaged batches."""
     chosen_epoch: int = -1
-    """The leader epoch in which one replica's records were chosen over another's, after the replicas had diverged; -1
-    if that never happened. `ranges` were uploaded after that choice.
+    """The leader epoch in which diverged replicas of this partition were last reconciled, or -1 if they never were.
+
+    Reconciling keeps one replica's records and discards the other's. The backup may have held the discarded records, so
+    the partition is uploaded again whenever this value rises.
     """
 
     @property
@@ -122,8 +123,10 @@ class ClockStep(msgspec.Struct, frozen=True, array_like=True):
     before_ms: int
     after_ms: int
     end: int = 0
-    """The number of the first point after the clock jumped forward again, which shows that the backward jump was the
-    error. 0 if the clock has not done so. `end_ms` is that point's time.
+    """The number of the first backup point after the clock jumped forward again, or 0 if it has not. `end_ms` is the
+    time of that point.
+
+    A forward jump shows that the clock was right before it jumped back, and was then behind for a while.
     """
     end_ms: int = 0
 
@@ -146,9 +149,11 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     base: int
     """The number of the latest full point, which may be this one."""
     base_time_ms: int = 0
-    """The time of the full point that this point is based on; 0 in a full point, and in points from older releases. A
-    reader compares it with the full point's time to detect that points from two stores have been mixed. No other field
-    would show that, because a backup that moves to another store keeps its point numbers, generation and secret.
+    """The time of the full point `base`. It is 0 in a full point, and in points from older releases.
+
+    A reader compares this value with the time stored in the full point. If they differ, the two points come from
+    different stores. No other field would reveal the mix-up, because a backup keeps its point numbers, generation and
+    secret when it moves to another store.
     """
     oldest: int = FIRST_NUMBER
     """The number of the oldest point that can be restored, which is always a full point.
@@ -169,19 +174,21 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     Expiry never deletes the first point of the latest generation.
     """
     last_divergence: int = 0
-    """The number of the latest point that does not continue the history of the point before it, or 0 if there is none.
+    """The number of the latest backup point at which the backup's history broke off and continued from another state; 0
+    if that never happened.
 
-    That happens when an earlier point is restored, or when a cluster reclaims its backup from another cluster.
+    For example, if point 5 is restored while the backup ends at point 9, then point 10 does not follow from point 9.
+    The same happens when a cluster takes its backup back from another cluster.
     """
     metadata_key: str
     metadata_digest: bytes = b""
     """A digest of the metadata, which lets the writer skip uploading equivalent metadata. Readers ignore it."""
     metadata_offset: int = -1
-    """The offset of the last record in the writer's metadata; `metadata_epoch` and `metadata_timestamp_ms` describe the
-    same record.
+    """The offset of the last metadata record that the writing broker had applied. `metadata_epoch` and
+    `metadata_timestamp_ms` describe the same record.
 
-    If a cluster's metadata log has a different record at this offset, the cluster is a diverged copy, and must not
-    continue the backup. A restore writes the timestamp -1, which matches any log.
+    A cluster may continue the backup only if its metadata log has the same record at this offset. A different record
+    shows that the cluster is a copy that has diverged. A restore writes the timestamp -1, which matches any log.
     """
     metadata_epoch: int = -1
     metadata_timestamp_ms: int = -1
@@ -203,15 +210,17 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     last_complete: int = 0
     """The number of the latest point without stale partitions, which may be this one; 0 if there is none."""
     deleted_through: int = -1
-    """Marks the data objects that may still contain deleted records: the highest point number in the key of any such
-    object that is in use. It is 0 if there is no such object, and -1 if unknown. Only the backup's writer uses it.
+    """The number of the newest data object that may still contain deleted records. An object's number is the point
+    number in its key, and only objects that are still in use count.
+
+    It is 0 if no object contains deleted records, and -1 if unknown. Only the backup's writer uses this field.
     """
     erased_ms: int = 0
     """When the writer last began to rewrite the data objects that hold deleted records."""
     restore: bytes = b""
-    """The plan of the restore that wrote this point."""
+    """The encoded restore plan, if a restore wrote this backup point."""
     is_automatic_restore: bool = False
-    """Whether a node wrote this point after automatically restoring the previous point."""
+    """Whether an automatic restore wrote this backup point. The restored point is then the one just before it."""
     backup_id: Uuid | None = None
     """A copy of the id in the store's `backup-id` object. If that object is lost, this copy shows that the store is
     still the same.

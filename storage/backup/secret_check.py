@@ -35,9 +35,11 @@ def check_secret(backup: ObjectStore) -> None:
 
 
 def check_secret_id(store: ObjectStore, key: str, found_id: bytes, own_id: bytes) -> None:
-    """Checks that an object is encrypted with the reader's secret. `store` must not decrypt.
+    """Checks that the object `key` is encrypted with the reader's secret.
 
-    Raises CorruptObjectError if the rest of the backup matches the reader's secret, and otherwise BackupSecretError.
+    `found_id` is the secret id in the object, and `own_id` is the id of the reader's secret. If they differ, other
+    objects are read from `store`, which must not decrypt them. If one of those objects has the reader's secret, then
+    `key` is damaged, and this raises CorruptObjectError. Otherwise it raises BackupSecretError.
     """
     if found_id == own_id:
         return

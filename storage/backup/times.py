@@ -46,12 +46,14 @@ def time_of(header: PointHeader, latest: PointHeader) -> int:
 
 
 def dates_order_points(latest: PointHeader, tolerance_ms: int) -> bool:
-    """Whether timestamps can be trusted to tell which backup points contain a change, such as a deletion.
+    """Whether comparing times is enough to tell which backup points contain a change, such as a deletion.
 
-    Normally a change is contained in exactly the points with a later time. That is not so if the clock has jumped back
-    by more than `tolerance_ms`, because a change can then seem older than points that were written before it. Nor is it
-    so if the backup's history has diverged, because points from the other history lack the change whatever their time.
-    Only events since the oldest retained point count.
+    Normally, a change made at 10:00 is in every point taken after 10:00, and in no earlier point. Two events break this
+    rule. First, the clock may have jumped back by more than `tolerance_ms`. A change can then seem older than points
+    that were written before the change. Second, the backup's history may have diverged, as after a restore of an
+    earlier point. Points from the other history then lack the change, whatever their time.
+
+    The result is False if either event has happened since the oldest retained point.
     """
     steps = (each for each in latest.clock_steps if each.before_ms - each.after_ms > tolerance_ms)
     return latest.last_divergence <= latest.oldest and all(
@@ -60,10 +62,10 @@ def dates_order_points(latest: PointHeader, tolerance_ms: int) -> bool:
 
 
 def _valid_steps(steps: Sequence[ClockStep]) -> list[ClockStep]:
-    """Returns the backward clock jumps, without the corrections that turned out to be false.
+    """Returns `steps`, with `end` cleared where the clock's forward jump has turned out to be wrong.
 
-    A step's `end` says that the clock later jumped forward again. If another backward jump has undone that forward
-    jump, `end` is cleared.
+    A step's `end` says that the clock jumped back and later forward again. If the clock then jumped back once more by
+    about the same amount, the forward jump was an error too, and no correction.
     """
     valid: list[ClockStep] = []
     later = None

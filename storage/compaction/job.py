@@ -106,4 +106,5 @@ class CompactionResult(msgspec.Struct, frozen=True):
     """The offset at which the next pass begins. The log is now compacted below it."""
     stats: CompactionStats
     tombstones_due_ms: int = 0
-    """The time from which another pass can remove all tombstones that this pass kept; 0 if no such pass is needed."""
+    """The time at which the last remaining tombstone expires, so that another pass can remove them all. It is 0 if no
+    further pass is needed for tombstones."""

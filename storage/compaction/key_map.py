@@ -105,10 +105,11 @@ class KeyMap:
         return False, end_offset
 
     def put_batches(self, chunk: memoryview, position: int, first_offset: int) -> tuple[int, bool, int]:
-        """The fast path for adding keys, which only `CompiledKeyMap` implements. This version adds nothing.
+        """Adds the keys of many batches at once. This fast path exists only in `CompiledKeyMap`; the Python version
+        adds nothing.
 
-        It adds the keys of the batches from `position` on, until a batch needs the general path. Returns the position
-        of the first unprocessed batch, whether the map filled up, and the offset after the last added record.
+        The fast path starts at `position`, and stops at the first batch that it cannot handle. It returns the position
+        of that batch, whether the map filled up, and the offset after the last added record.
         """
         return position, False, 0
 
@@ -160,13 +161,14 @@ class KeyMap:
     def filter_batches(
         self, chunk: memoryview, position: int, rules: FilterRules, last_offsets: Buffer, target: CleanedSegment
     ) -> tuple[int, int, int, int]:
-        """The fast path for filtering, which only `CompiledKeyMap` implements. This version copies nothing.
+        """Filters many batches at once. This fast path exists only in `CompiledKeyMap`; the Python version copies
+        nothing.
 
-        It copies the retained records of the batches from `position` on to `target`, until a batch needs the general
-        path. `last_offsets` is a sorted int64 array with the last offsets of the batches that must be kept even if
-        empty. The fast path also stops before one of these batches that would become empty.
+        The fast path starts at `position`, and copies the retained records to `target`. It stops at the first batch
+        that it cannot handle. Some batches must be kept even if they lose all their records, and `last_offsets` has
+        their last offsets as a sorted int64 array. If one of them would become empty, the fast path stops there too.
 
-        Returns the position of the first unprocessed batch, and the numbers of records read, kept, and without a key.
+        Returns the position at which it stopped, and the numbers of records read, kept, and without a key.
         """
         return position, 0, 0, 0
 

@@ -162,11 +162,13 @@ class RecordFilter:
         return in_current_format(batch, records)
 
     def _shrink_offset_range(self, batch: RecordBatch) -> Buffer:
-        """Rebuilds a batch that was converted from an old format, so that its offset range covers only its remaining
-        records.
+        """Rebuilds a batch so that its offset range covers only its remaining records.
 
-        That is safe because old formats have no producer sequences. An empty batch is returned unchanged. So is the
-        last batch of the pass, which preserves the log's offsets, although Kafka's cleaner shrinks that batch too.
+        This is only for batches that were converted from an old message format. They have no producer sequences, so
+        their offset range can safely change.
+
+        Two kinds of batches are returned unchanged: an empty batch, and the last batch of the pass, which preserves the
+        log's offsets. Kafka's cleaner does shrink the last batch.
         """
         if not batch.records_count or batch.next_offset == self._job.end_offset:
             return batch.buffer

@@ -50,7 +50,7 @@ class DamagedRange(NamedTuple):
     end: int
     """The position of the next valid batch, or the size of the file."""
     next_offset: int
-    """The lowest offset that a batch in this range could have had: the offset after the preceding valid batch."""
+    """The offset after the last valid batch before the damage. The damaged batches cannot have had lower offsets."""
     problem: str
     fault: BatchFault = BatchFault.OTHER
 
@@ -108,8 +108,8 @@ class BatchChain:
         """Yields the segment's valid batches, and a `Defect` for each damaged range between them.
 
         `last_epoch` is the highest valid leader epoch, or -1 if unknown. `epoch_at` returns the expected leader epoch
-        at an offset. If the epochs of two batches are out of order, it decides which batch is damaged. Batches beyond
-        the segment's end offset count as damage, unless `may_overlap` is set.
+        at an offset. When two batches have their epochs out of order, `epoch_at` is used to decide which of the two is
+        damaged. Batches beyond the segment's end offset count as damage, unless `may_overlap` is set.
         """
         first: DamagedRange | None = None
         epoch = -1
@@ -147,10 +147,10 @@ class BatchChain:
         return Defect(Evidence.DAMAGED_BYTES, *place, first.problem, first.fault)
 
     def _check_offset(self, batch: RecordBatch) -> RecordBatch | _Problem:
-        """Checks a batch that does not begin at the expected offset.
+        """Checks a batch whose base offset is not the offset after the previous batch.
 
-        Returns the batch if it follows a plausible gap, or the problem if the neighbouring batches show that its offset
-        is damaged.
+        Returns a `_Problem` if the batch overlaps the previous or the next batch. Otherwise some offsets were simply
+        skipped, and the batch itself is returned.
         """
         if batch.base_offset < self.next_offset:
             return _Problem(f"a batch with offsets {batch.base_offset} to {batch.last_offset} is out of order")
@@ -178,9 +178,11 @@ class BatchChain:
     def is_epoch_outlier(self, epoch: int, before: int, end_position: int, last: int = -1) -> bool:
         """Whether a batch's leader epoch is damaged, judging by the neighbouring batches.
 
-        Epochs never decrease. So the epoch counts as damaged if the neighbours' epochs are in order, but this one does
-        not fit between them. `before` is the epoch of the previous batch, `end_position` is where the next batch
-        begins, and `last` is the log's latest epoch, if known.
+        Epochs never decrease within a log. For example, if consecutive batches have the epochs 3, 9, 3 and 3, then the
+        9 is damaged.
+
+        `epoch` is the batch's own epoch, and `before` is the epoch of the previous batch. `end_position` is where the
+        next batch begins. `last` is the log's latest epoch, or -1 if unknown.
         """
         following = self._peek(end_position)
         if following is None or following.partition_leader_epoch < max(before, 0):

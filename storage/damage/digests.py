@@ -24,7 +24,8 @@ RANGE_BYTES_MIN: Final = 128 << 10
 A digest has 8 bytes, so this keeps the traffic far below 0.1 % of a log.
 """
 RANGE_BYTES_MAX: Final = 64 << 20
-"""The maximum number of log bytes per digest. This limits how much is read again when a digest cannot be compared."""
+"""The maximum number of log bytes that one digest covers. If two replicas cannot compare a digest, its bytes have to be
+read again, so this limits the extra reading."""
 WHOLE_LOG_SHIFT: Final = 63
 _MASK: Final = 2**64 - 1
 
@@ -50,7 +51,8 @@ def count_ranges(start_offset: int, end_offset: int, shift: int) -> int:
 
 
 class LogDigests(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The digests of consecutive ranges. The first and the last one may be shorter than `2 ** shift` offsets."""
+    """The digests of one log, with one digest for each range of `2 ** shift` offsets. The first and the last range may
+    be shorter."""
 
     start_offset: int
     end_offset: int

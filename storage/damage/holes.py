@@ -48,9 +48,8 @@ class Verdict(Enum):
     a record at every offset of the range.
     """
     REPORT = auto()
-    """The missing offsets lie before or after the log, so no repair is needed beyond normal replication. They are
-    reported as missing if this replica becomes the leader.
-    """
+    """The loss is only reported, and only if this replica becomes the leader. The missing offsets lie before the log's
+    start or after its end, so a follower needs no repair beyond normal replication."""
 
 
 VERDICTS: Final = {

@@ -39,8 +39,9 @@ def merge_ranges(ranges: Iterable[range]) -> list[range]:
 
 
 def find_other_records(log: Log, offsets: range, others: Sequence[RecordBatch]) -> list[range]:
-    """Returns the ranges within `offsets` where the local log and `others` have different records, or only one has a
-    record.
+    """Compares the local log with the batches `others`, and returns the ranges within `offsets` where they differ.
+
+    An offset differs if the two sides have different records there, or if only one side has a record.
     """
     own = list(_read_batches(log, [offsets]))
     offsets = range(max(offsets.start, log.local_start_offset), offsets.stop)
@@ -59,10 +60,11 @@ def find_other_records(log: Log, offsets: range, others: Sequence[RecordBatch]) 
 
 
 def save_as_stray(log: Log, ranges: Sequence[range], *, are_strays_logs: bool) -> str | None:
-    """Copies the local batches in `ranges` to a stray log, and returns its folder, or None if there are no such
-    batches.
+    """Saves a copy of the log's batches in `ranges` as a stray log. Returns the copy's folder, or None if `ranges`
+    contain no batches.
 
-    The same batches get the same folder, so a repeated call writes nothing. Raises DiskFullError.
+    The folder's name is derived from the batches, so a repeated call finds the folder and writes nothing. Raises
+    DiskFullError.
     """
     files, digest, size = log.files, blake2b(digest_size=16), 0
     for batch in _read_batches(log, ranges):

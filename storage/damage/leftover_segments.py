@@ -74,10 +74,10 @@ class LeftoverSearch:
         return omitted if omitted and self._is_whole(closed, active, clean_end) else []
 
     def _is_whole(self, closed: dict[int, int], active: int, clean_end: int) -> bool:
-        """Whether the folder has all segments of the manifest, at their recorded sizes.
+        """Whether the folder has all segments that the manifest lists, at their recorded sizes.
 
-        If not, the folder was copied at another time or from another broker. Segments that the manifest does not list
-        may then hold the only copy of some records, so they must not be moved away.
+        If not, the folder was copied at another time than the manifest, or from another broker. An unlisted segment may
+        then hold the only copy of some records, so the caller must leave it in place.
         """
         return (
             all(self._size(base_offset) == size for base_offset, size in closed.items())
@@ -109,10 +109,12 @@ class LeftoverSearch:
         return has_changed
 
     def _find_covered_end(self, previous: int, base_offset: int) -> int | None:
-        """Checks whether the segment at `base_offset` is a stale copy of records that the segment `previous` also has.
-        Returns the end offset of `previous` if so, and otherwise None.
+        """Detects a stale segment that compaction has already merged into the segment before it.
 
-        Overlapping offsets alone do not prove that. Segments also overlap if a bit of an offset has flipped, or if a
+        `base_offset` and `previous` are the base offsets of the two segments. Returns the end offset of the segment
+        `previous` if the later segment is stale, and otherwise None.
+
+        It is not enough that the two segments overlap. They also overlap if a bit of an offset has flipped, or if a
         crash has undone a truncation.
         """
         newest_ms, newest_delta = read_last_entry(self._files, self._path(previous, TIME_INDEX), TIME_INDEX_ENTRY)

@@ -73,16 +73,17 @@ class DamageSearch:
             self._outdated += manifest.without_end
 
     def is_gap_a_hole(self, segment: Segment) -> bool:
-        """Whether missing offsets after this closed segment mean that records were lost.
+        """Whether an offset gap after this closed segment is known to come from lost records.
 
-        If so, the gap is treated as damage even beyond the recovery point.
+        Such a gap counts as damage even beyond the recovery point, where a crash could otherwise explain it.
         """
         base_offset = segment.base_offset
         return base_offset in self.lost or (base_offset in self._outdated and not segment.is_marked_unsealed())
 
     def mark_lost_segments(self, segments: Sequence[Segment], synced: range, now_ms: int) -> None:
-        """Adds to `lost` the segments that the manifest lists but whose files are gone, and creates an empty
-        placeholder for every lost segment.
+        """Creates an empty placeholder file for every lost segment.
+
+        Segments that the manifest lists but whose files are gone count as lost too, and are added to `lost`.
         """
         sizes = {each.base_offset: each.size for each in segments}
         manifest = self._manifest or LogManifest()

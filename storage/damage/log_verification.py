@@ -50,9 +50,10 @@ def shows_compaction(segments: Sequence[Segment]) -> bool:
 
 
 def widen_gaps(segment: Segment, doubts: Sequence[Defect]) -> list[Defect]:
-    """Returns the suspected defects, with each offset gap extended to include the batch that follows it.
+    """Returns `doubts`, with each offset gap extended to include the batch after the gap.
 
-    The gap may only appear because that batch's base offset is damaged. This blocks on the disk.
+    That batch is suspect too, because a damaged base offset in its header would look like a gap. This blocks on the
+    disk.
     """
     widened: list[Defect] = []
     for doubt in doubts:
@@ -67,8 +68,9 @@ def _has_wrong_index_ends(segment: Segment, size: int, end_offset: int, max_time
     """Whether the last index entries of the active segment contradict its batches. That can happen if the entries were
     loaded from damaged index files.
 
-    The arguments describe the part of the segment that was verified. The segment may have grown since, so later entries
-    are allowed, but they must point beyond that part.
+    `size`, `end_offset` and `max_timestamp` describe the verified part of the segment. More batches may have been
+    appended since the verification. Index entries for those batches are accepted if they point beyond the verified
+    part.
     """
     offsets = segment.offset_index.tail
     times = segment.time_index.tail
@@ -128,8 +130,10 @@ class LogVerifier:
         yield from self._verify(segment, size, end_offset, digests)
 
     def _find_open_transactions(self, segments: list[Segment], number: int) -> bool:
-        """Sets `_open` to the transactions that are open at the start of this segment. Returns False if that requires
-        reading the previous segment first."""
+        """Sets `_open` to the transactions that are open at the start of `segments[number]`, and returns True.
+
+        Returns False if they are unknown. The caller must then read the previous segment first.
+        """
         # A snapshot names transactions that compaction has removed since, with their markers.
         if not self._log.may_have_gaps:
             with suppress(FileNotFoundError, DecodeError):

@@ -59,9 +59,9 @@ def find_lost_end(log: Log, high_watermark: int) -> range:
     """Returns the offsets that are missing because the log's last segment files were lost, or an empty range. Call this
     right after loading the log.
 
-    The range begins after the surviving batches. It ends at the highest offset that any file has recorded, including
-    the checkpointed `high_watermark`. A high watermark beyond the log's end is not enough to show that files were lost,
-    because an ordinary power failure has the same effect.
+    The range begins after the surviving batches. It ends at the highest offset that any file mentions, including the
+    checkpointed `high_watermark`. But the high watermark alone never counts as proof of lost files, because an ordinary
+    power failure can also leave it beyond the log's end.
     """
     start_offset = log.log_end_offset
     holes = [(each, hole) for each in log.segments for hole in each.holes]

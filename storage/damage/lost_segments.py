@@ -58,8 +58,9 @@ def find_absent_segments(
 ) -> list[int]:
     """Returns the base offsets of the segments that the manifest lists, but that are missing from the folder.
 
-    `listed` are the base offsets in the manifest, and `sizes` maps the base offset of each existing file to its size. A
-    segment counts only if it had offsets in `synced`, and if no other file contains them.
+    `listed` are the base offsets in the manifest. `sizes` maps the base offset of each existing file to its size.
+    `synced` is the range of offsets that the log is known to have on disk. A missing segment is ignored if it lay
+    outside `synced`, or if the segment before it now covers its base offset.
     """
     present = sorted(each for each, size in sizes.items() if size)
     absent = []
@@ -105,8 +106,10 @@ def find_shortened_segments(
 ) -> list[int]:
     """Returns the base offsets of the closed segments that have lost their last batches.
 
-    After a crash, pass the recovery point as `synced_end`. Segments beyond it are not checked, because they may still
-    have an index from before a truncation. `sizes` are the base offsets and file sizes in the manifest."""
+    `sizes` are the base offsets and file sizes in the manifest. After a crash, pass the recovery point as `synced_end`.
+    Later segments are then skipped: their indexes may date from before a truncation, and would make them look
+    shortened.
+    """
     if any(name.endswith(SWAP) for name in names):
         return []
     stored_sizes = dict(sizes)
@@ -123,9 +126,10 @@ def find_outdated_segments(files: ReadableFiles, directory: str, names: Sequence
     """Detects records that were lost because a compacted log was copied while the node ran. Returns the base offset of
     the segment before each such loss. Only the segments from `from_offset` on are checked.
 
-    Suppose that a file copy has copied segment A, and compaction then merges A and B into a new A. The copy never gets
-    B, and the gap looks like ordinary compaction. But A's time index is copied later, so it belongs to the merged
-    segment or is missing, and that reveals the loss. The manifest would reveal the loss only below the recovery point.
+    Suppose that `cp` has copied segment A, and compaction then merges A and B into a new A. `cp` never sees B, and the
+    gap in the copied log looks like ordinary compaction. But `cp` copies A's time index after the merge. That index is
+    then missing or does not match the old A, which reveals the loss. The manifest would reveal the loss only below the
+    recovery point.
     """
     present = set(names)
     ends = dict(pairwise(base_offsets_of(names)))
@@ -143,9 +147,10 @@ def find_outdated_segments(files: ReadableFiles, directory: str, names: Sequence
 def _is_shortened(
     files: ReadableFiles, directory: str, base_offset: int, following: int, stored_size: int | None
 ) -> bool:
-    """Whether an index or the manifest shows that the segment had a batch beyond the current end of its file.
+    """Whether the segment file has lost its last batches, according to its indexes or to its size in the manifest.
 
-    An index has no checksum, so its last entry counts only if both of its fields point beyond the end.
+    An index has no checksum, so one wrong field proves nothing. Its last entry counts only if both the offset and the
+    position (or timestamp) lie beyond the batches in the file.
     """
     prefix = f"{directory}/{file_name(base_offset, '')}"
     path = prefix + LOG

@@ -20,9 +20,8 @@ class OtherRecordsError(Exception):
 
 
 def read_intact_batches(segment: Segment, defect: Defect) -> Iterator[RecordBatch]:
-    """Yields the batches in a defect's range if their checksums are valid and only their leader epoch is suspect. This
-    blocks on the disk.
-    """
+    """Yields the intact batches in a defect's range, if the defect is only a suspect leader epoch. Yields nothing for
+    other defects. This blocks on the disk."""
     if defect.evidence is Evidence.OTHER_EPOCH or defect.fault is BatchFault.WRONG_EPOCH:
         chain = BatchChain(segment.file(), defect.end_position, defect.start_offset, defect.end_offset)
         chain.position = defect.position

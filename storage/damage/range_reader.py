@@ -38,7 +38,8 @@ class RangeDigest(msgspec.Struct, frozen=True, array_like=True, tag="digest", gc
     sum: int
     size: int
     first_offset: int
-    """The base offset of the first batch if that batch begins before the range, and otherwise the range's start."""
+    """The first offset that the digest covers. This is normally the start of the range, but is lower if the range
+    starts inside a batch."""
 
 
 class RecordHash(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -25,10 +25,12 @@ from storage.segment import Segment
 
 
 def find_dependent_offsets(log: Log, holes: Sequence[Defect]) -> range:
-    """Returns the offsets of the earlier batches that a tombstone or transaction marker in these holes may apply to.
+    """Returns the range of offsets whose records may depend on a tombstone or transaction marker that was lost in
+    `holes`.
 
-    If compaction has not yet covered a hole, the hole may contain a tombstone for any earlier record. Otherwise, only
-    the transactions that are open at the hole are affected.
+    If a hole lies in the uncompacted part of the log, it may have held a tombstone for any earlier record. The range
+    then starts at 0. In the compacted part, tombstones have already taken effect, and only markers matter. The range
+    then starts at the earliest transaction that is open at a hole.
     """
     end_offset = holes[-1].end_offset if holes else 0
     if end_offset > (log.first_dirty_offset or 0):

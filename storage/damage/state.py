@@ -51,7 +51,8 @@ class DamageState:
         self.missing = defect
 
     def find_missing(self, log_start_offset: int) -> Defect | None:
-        """Returns `missing`, unless retention would have deleted those offsets by now."""
+        """Returns `missing`, or None once the log start offset has advanced so far that the missing offsets no longer
+        matter."""
         return self.missing if log_start_offset < self._missing_until else None
 
     def clear_missing(self) -> None:
@@ -76,11 +77,12 @@ class DamageState:
         self.accepted = (*(each for each in self.accepted if each.evidence is not loss.evidence), loss)
 
     def note_lost_start(self, lost: LostStart, local_start_offset: int) -> None:
-        """Remembers the lost first segments that still lie before `local_start_offset`."""
+        """Remembers that the log's first segments were lost. Segments at or after `local_start_offset` are left out,
+        because the log has those offsets."""
         absent = tuple(each for each in lost.segments if each < local_start_offset)
         self._lost_start = lost._replace(segments=absent) if absent else None
         self._lost_start_until = local_start_offset
 
     def find_lost_start(self, local_start_offset: int) -> LostStart | None:
-        """Returns the lost first segments, unless the segment that followed them has been deleted since."""
+        """Returns what `note_lost_start` has stored, or None if the log's local start offset has changed since then."""
         return self._lost_start if local_start_offset == self._lost_start_until else None

@@ -26,8 +26,10 @@ from storage.time_index import NO_TIMESTAMP, TimeIndex
 from storage.transaction_index import AbortedTransaction
 
 DOUBTS_MAX: Final = 8
-"""The most offset gaps or suspect leader epochs that are reported for one segment. If there are more, the gaps come
-from compaction, or the leader epoch checkpoint is itself wrong.
+"""The maximum number of offset gaps and suspect leader epochs to report for one segment.
+
+A larger number points to another cause than damaged batches: the log was compacted, or the leader epoch checkpoint is
+wrong.
 """
 _NEW_TRANSACTIONS: Final = array("q", bytes(16 * 64))
 """A zeroed array in which the C code reports the transactions that begin during one call."""
@@ -83,9 +85,10 @@ class SegmentVerification:
     ) -> None:
         """Makes the verification check the segment's transaction index, whose entries are `stored`.
 
-        `open_at_start` maps each producer with an open transaction at the segment's start to that transaction's first
-        offset. An index entry may claim an earlier first offset than the scan finds. That is accepted if
-        `may_be_removed` says that retention or compaction could have removed the batch at that offset.
+        `open_at_start` has the first offset of each transaction that is open at the segment's start, by producer id.
+
+        Retention or compaction may have removed a transaction's first batches. Its index entry then has a lower first
+        offset than the scan finds. Such an entry is accepted if `may_be_removed(first_offset)` returns True.
         """
         self.open_transactions = dict(open_at_start)
         self._stored_aborted = {each.last_offset: each for each in stored}

@@ -66,7 +66,8 @@ class CloudStore:
     def _client(self, *, is_for_large_bodies: bool) -> _Store:
         """Returns a cached obstore client.
 
-        The client for large bodies has a long timeout, and relies on `idle_connections.py` instead.
+        The client for large bodies has a long timeout, so that slow transfers can finish. `idle_connections.py` detects
+        when one of them stalls.
         """
         has_checksums = self._needs_checksums
         if (key := (is_for_large_bodies, has_checksums)) not in self._clients:
@@ -201,7 +202,8 @@ class _UploadSource:
         return part
 
     def read(self, size: int) -> list[Buffer]:
-        """Returns the first parts, until they exceed `size` bytes."""
+        """Takes parts from the upload until more than `size` bytes have been taken or no parts are left, and returns
+        them."""
         parts = []
         for part in self:
             parts.append(part)

@@ -56,10 +56,11 @@ def retained_start(
 def expired_unreferenced(
     segments: Iterable[RemoteSegment], lineage: Lineage, config: LogConfig, now_ms: int
 ) -> Iterator[RemoteSegment]:
-    """Yields the remote segments that are past retention.ms and share no records with the log, as after an unclean
-    election.
+    """Yields the remote segments that are older than retention.ms and share no records with the log. An unclean
+    election can leave such segments.
 
-    Other segments are deleted when the log start offset passes them, but that may never happen to these.
+    Normally a segment is deleted when the log start offset passes its end. These segments need their own rule, because
+    the log may never reach their offsets.
     """
     for segment in segments:
         is_needed = lineage.common_end(segment) > segment.start_offset
@@ -105,10 +106,12 @@ def obsolete_segments(partition: RemotePartition, lineage: Lineage, start_offset
 def failed_copies(
     partition: RemotePartition, lineage: Lineage, start_offset: int, started_before_ms: int
 ) -> Iterator[RemoteSegment]:
-    """Yields the unfinished copies that can be deleted.
+    """Yields the remote segments whose upload never finished, and that can be deleted. Only uploads that began before
+    `started_before_ms` are considered.
 
-    A copy's COPY_FINISHED event may still arrive, and brokers would then delete their local segment. So a copy is
-    deleted only once the log no longer needs it: other segments have its records, or retention has passed them.
+    An upload that seems to have failed may still get its COPY_FINISHED event. Brokers would then delete their local
+    segment, and rely on the upload. So an upload is deleted only when the log does not need it: other remote segments
+    have its records, or the records lie below `start_offset`.
     """
     if not lineage.epochs:
         return

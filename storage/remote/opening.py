@@ -10,9 +10,9 @@ from storage.remote.object_store import ObjectStore
 
 
 def open_store(location: StoreLocation, files: Files | None = None) -> ObjectStore:
-    """Returns the store without sending a request. Raises StoreError.
+    """Opens the object store at `location`, without sending a request. Raises StoreError.
 
-    A folder is on `files`, by default the host's file system.
+    If the location is a folder, it is accessed through `files`, which defaults to the host's file system.
     """
     if location.scheme == "file":
         files = DiskFiles() if files is None else files

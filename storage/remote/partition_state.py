@@ -174,10 +174,11 @@ class RemotePartition:
         return segments[first : bisect_left(segments, end_offset, key=_FIRST_OFFSET)]
 
     def copies(self, offset: int, lineage: Lineage) -> Iterator[RemoteSegment]:
-        """Yields the finished remote segments that contain the same record at `offset` as the log with the leader
-        epochs `lineage`.
+        """Yields the finished remote segments that contain a log's record at `offset`. `lineage` has that log's leader
+        epochs.
 
-        A segment may differ from the log at later offsets; `Lineage.common_end` says from where.
+        A segment qualifies if it has the same leader epoch at `offset` as the log. It may still differ from the log at
+        later offsets; `Lineage.common_end` says where.
         """
         epoch = lineage.epoch_at(offset)
         for segment in self.ending_from(offset):
@@ -187,7 +188,8 @@ class RemotePartition:
                 yield segment
 
     def drop_replaced_copies(self, is_damaged: Callable[[RemoteSegment], object]) -> None:
-        """Drops each damaged remote segment whose first and last records are also in another segment."""
+        """Forgets the damaged remote segments that have been replaced by another upload. A segment counts as replaced
+        if other segments contain both its first and its last record."""
         for segment in self.finished.copy():
             lineage = Lineage(segment.leader_epochs, segment.end_offset + 1)
             ends = segment.start_offset, segment.end_offset
@@ -198,11 +200,12 @@ class RemotePartition:
         return next(self.copies(offset, lineage), None)
 
     def copied_end(self, offset: int, lineage: Lineage, limit: int, skipped: Container[Uuid] = ()) -> int:
-        """Returns how far the log is in remote storage without a gap, starting at `offset`. The search stops once it
-        has passed `limit`.
+        """Returns the offset up to which remote storage has all of the log's records, starting at `offset`. The search
+        stops once it has passed `limit`.
 
-        Only finished segments count, except those whose id is in `skipped`. A segment that diverges from the log's
-        leader epochs (`lineage`) does not count, because a follower could not start after it.
+        Only finished segments count, and those whose id is in `skipped` are ignored. A segment must also match the
+        log's leader epochs (`lineage`) from start to end, because a follower could not start after a segment that
+        diverges.
         """
         for segment in self.ending_from(offset):
             if offset > limit or segment.end_offset - self._longest > offset:

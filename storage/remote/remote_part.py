@@ -19,14 +19,13 @@ from storage.remote.segment_metadata import RemoteSegment
 
 class RemotePart(NamedTuple):
     epochs: list[tuple[int, int]]
-    """The log's leader epochs with their start offsets, including those that only its remote segments record."""
+    """The log's (leader epoch, start offset) pairs. Epochs that the replica's files lack are filled in from the remote
+    segments."""
     start_offset: int
     """The log start offset, raised over the offsets that are known to be deleted."""
     readable_from: int
-    """The offset from which finished remote segments cover everything up to the local start.
-
-    If it exceeds `start_offset`, there is a gap before it.
-    """
+    """The lowest offset from which the log can be read without a gap: finished remote segments cover all offsets from
+    here up to the local log. If it is above `start_offset`, the offsets in between are missing."""
     unreferenced: list[RemoteSegment]
     """The segments with records that are not this log's, usually because an unclean election has discarded them."""
 
