@@ -71,9 +71,8 @@ class IdleReader(Protocol):
     def on_high_watermark(self) -> None: ...
 
     def note_fetches(self) -> None:
-        """Catches up on the bookkeeping for the fetches that have skipped the replica since the last call: updates its
-        fetch counters, and the follower's fetch times.
-        """
+        """Accounts for the fetches that have skipped the replica since the last call. This updates the replica's fetch
+        counters and, for a follower's session, that follower's last fetch times."""
 
 
 class FetcherManager(Protocol[R_contra]):

@@ -71,8 +71,8 @@ class LogReporter:
     def _time_ms(self) -> int:
         """Returns the wall-clock time for a report to the controller.
 
-        The time is raised to that of the coordinators' last records or the last known data loss, if those are later. A
-        machine without a clock battery may boot with a time in the past.
+        A machine without a clock battery may boot with a time in the past. So the result is never earlier than the
+        newest record in this broker's coordinator logs, or than the last known data loss.
         """
         logs = (each.log for each in self._replicas if each.topic_partition.topic in COORDINATOR_TOPICS)
         written_ms = max((segment.max_timestamp or 0 for log in logs for segment in log.segments[-2:]), default=0)

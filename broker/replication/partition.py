@@ -38,8 +38,10 @@ JOIN_WAIT_S: Final = 0.25
 """How long the high watermark waits for a follower outside the ISR, counted from when the follower was last caught up.
 """
 JOIN_WAIT_ROUNDS: Final = 3
-"""For how many of its fetch intervals the high watermark waits for a follower outside the ISR, if that is longer than
-`JOIN_WAIT_S`. One is for the follower's last fetch, one for its next, and one is a margin.
+"""How long the high watermark waits for a follower outside the ISR, as a multiple of the time between the follower's
+fetches. The wait is at least `JOIN_WAIT_S`.
+
+One interval covers the follower's last fetch, one covers its next fetch, and one is a safety margin.
 """
 
 
@@ -113,8 +115,8 @@ class FollowerState:
     def join_deadline_s(self, wait_max_s: float) -> float:
         """Returns the time until which the high watermark waits for this follower while it is outside the ISR.
 
-        The wait is based on the shorter of the follower's last two fetch intervals, because a single long interval
-        indicates an outage, not its normal speed.
+        The wait depends on how often the follower fetches. Of its last two fetch intervals, the shorter one is used,
+        because a single long interval is more likely an outage than the follower's normal pace.
         """
         wait_s = max(JOIN_WAIT_S, JOIN_WAIT_ROUNDS * min(self.round_s, self.previous_round_s))
         return self.last_caught_up_s + min(wait_s, wait_max_s)
@@ -129,10 +131,10 @@ class FollowerState:
         self.last_caught_up_s = max(self.last_caught_up_s, now_s)
 
     def caught_up_s(self, fetch_offset: int) -> float:
-        """Returns the last time at which the follower was caught up with the leader.
+        """Returns the last time at which the follower was caught up with the leader, given that it now fetches from
+        `fetch_offset`.
 
-        A fetch at `fetch_offset` is taken into account even if it has not been recorded yet. That offset must be below
-        the leader's log end offset.
+        That fetch need not have been recorded yet. `fetch_offset` must be below the leader's log end offset.
         """
         has_reached = fetch_offset >= self.last_fetch_leader_end_offset
         return max(self.last_caught_up_s, self.last_fetch_s) if has_reached else self.last_caught_up_s
@@ -404,11 +406,12 @@ class Partition:
         return in_sync if len(in_sync) < len(self.isr) else None
 
     def isr_without_full(self, follower: FollowerState) -> tuple[int, ...] | None:
-        """Returns the ISR to propose without a follower whose disk is full, or None if the follower cannot be removed
-        now.
+        """Returns a new ISR to propose, which leaves out `follower` because its disk is full. Returns None if the
+        follower cannot be removed now.
 
-        The follower is not removed if the ISR would fall below min.insync.replicas, because writes would then fail
-        anyway. It stays until it has lagged for too long, and can still be elected meanwhile.
+        The ISR is never shrunk below min.insync.replicas this way, because writes would fail just as they do while
+        waiting for the follower. The follower then stays in the ISR until it has lagged for too long, and can be
+        elected leader until then.
         """
         if follower.broker_id not in self.maximal_isr:
             follower.last_caught_up_s = NEVER_S  # It is not about to join.

@@ -91,8 +91,8 @@ class _LocalPartition(NamedTuple):
 def _is_needed(registration: PartitionRegistration, broker_id: int) -> bool:
     """Whether this broker's replica may be the only one with all committed records.
 
-    That is so if it is the only ISR member. If the ISR is empty, it is so for every eligible leader replica (KIP-966)
-    or, if there is none, for every last known one.
+    That is the case if it is the only member of the ISR. If the ISR is empty, it is the case if the broker is one of
+    the eligible leader replicas (ELR, KIP-966). If the ELR is empty too, the last known ELR is used instead.
     """
     if registration.isr:
         return registration.isr == (broker_id,)
@@ -144,7 +144,7 @@ class ReplicaPublisher:
         self._has_new_defaults |= any(topic_settings(layers, dict(key)) != value for key, value in known.items())
 
     def foresee(self, image: MetadataImage) -> None:
-        """Provides the metadata from which topic settings are taken while the logs are opened at startup.
+        """Sets the metadata that `log_config` uses at startup, before any metadata has been published.
 
         `image` is the first image that will be published, or a slightly older one.
         """
@@ -153,8 +153,9 @@ class ReplicaPublisher:
     def log_config(self, topic: str) -> LogConfig:
         """Returns the configuration with which to open a log at startup, based on the metadata known so far.
 
-        Every log is treated as tiered until its replica is set up, because treating a tiered log as local would cause
-        changes that cannot be undone.
+        That metadata may be outdated, so the configuration always says that the log is tiered. The real setting is
+        applied when the replica is set up. The opposite mistake, opening a tiered log as a local one, would change the
+        log irreversibly.
         """
         return msgspec.structs.replace(self._settings_of(topic).log_config, is_tiered=True, has_remote_store=False)
 
@@ -391,10 +392,10 @@ class ReplicaPublisher:
             directory.forget_missing(name)
 
     def _has_unknown_topic(self, partition_log: Log) -> bool:
-        """Whether a log without a topic id has records that may belong to a deleted topic of the same name.
+        """Whether a log without a topic id has records, which may then belong to a deleted topic of the same name.
 
-        The first flush syncs the topic id, so this applies to a log that was never flushed before an unclean shutdown.
-        Kafka also treats such a log as stray.
+        A log's topic id is synced by its first flush. So this applies only if the node stopped uncleanly before that
+        flush. The caller renames such a log as stray, as Kafka does.
         """
         never_flushed = partition_log.recovery_point == 0 and not self._directories.of(partition_log).had_clean_shutdown
         return never_flushed and partition_log.log_end_offset > 0
@@ -553,9 +554,10 @@ class ReplicaPublisher:
     # Deleted and stray logs.
 
     def _is_side_of_difference(self, name: TopicPartition, topic_id: Uuid) -> bool:
-        """Whether the log of a replica that was reassigned away has records that differ from another replica's.
+        """Whether the log of a replica that was reassigned to another broker must be kept instead of deleted.
 
-        Such a log must be kept, because the operator may still want those records.
+        It must be kept if its records are known to differ from another replica's, because the operator may still want
+        them. The operator can waive that (`Replica.discardable_epoch`).
         """
         manager, key = self._manager, (topic_id, name.partition)
         replica = manager.find_by_id(*key)

@@ -44,13 +44,14 @@ _Key = tuple[Uuid, int]
 class _Removal(msgspec.Struct, frozen=True, array_like=True, gc=False):
     end_offset: int
     leader_epoch: int
-    """The partition's leader epoch when the tombstones were removed.
-
-    It is stored because an unclean election may reuse the same offsets for records of a later epoch.
-    """
+    """The partition's leader epoch when the tombstones were removed. After an unclean election, a later epoch may have
+    new records at the same offsets, and the removal does not apply to those."""
     is_copied: bool
-    """Whether the log is still being copied from a leader that had already removed the tombstones. Such a copy may end
-    below `end_offset` without being outdated.
+    """Whether this log is a new copy that is still incomplete, and whose leader had removed the tombstones before the
+    copying began.
+
+    Normally a follower whose log ends below `end_offset` may have missed tombstones, and must start over. Such a copy
+    may continue.
     """
 
 
@@ -94,18 +95,19 @@ class RemovedTombstones:
         await self._store()
 
     def record_copy(self, replica: Replica, end_offset: int) -> None:
-        """Stores the offset up to which the leader has removed tombstones, for a follower that copies the log from
-        scratch.
+        """Records that a follower begins to copy its log from scratch. `end_offset` is the offset up to which the
+        leader has removed tombstones.
 
-        If the node crashes before `store_changes`, the log may be copied once more.
+        This is saved only by the next `store_changes`. If the node crashes before that, the follower may have to start
+        the copy again.
         """
         self._removals[_key(replica)] = _Removal(end_offset, replica.state.leader_epoch, is_copied=True)
 
     def finish_copies(self, replicas: Mapping[_Key, Replica]) -> None:
-        """Ends the copying state (`is_copied`) of each log that is now synced up to the offset where its leader had
-        removed tombstones.
+        """Clears `is_copied` for each log whose copy is complete. A copy is complete once it is synced up to the stored
+        `end_offset`.
 
-        If such a log later ends below that offset, it has lost records and must be copied again.
+        If such a log is later found to end below that offset, it has lost records, and must be copied again.
         """
         for key, each in self._removals.items():
             if each.is_copied and key in replicas and replicas[key].log.recovery_point >= each.end_offset:
@@ -117,11 +119,11 @@ class RemovedTombstones:
         self._removals = {key: each for key, each in self._removals.items() if key[0] in topics}
 
     def admit_records(self, replica: Replica, leaders_end_offset: int) -> bool:
-        """Returns whether a follower may append, although its log ends below the offset up to which the leader has
-        removed tombstones.
+        """Returns whether a follower may append fetched records, although its log ends below `leaders_end_offset`. That
+        is the offset up to which the leader has removed tombstones.
 
-        It may if it began to copy the log from scratch after that removal. Otherwise it may have missed tombstones, and
-        is added to `outdated`.
+        The result is True if the follower began to copy the log from scratch after that removal. Otherwise the follower
+        may have missed tombstones, so it is added to `outdated`.
         """
         if replica.log.is_empty:
             self.record_copy(replica, leaders_end_offset)

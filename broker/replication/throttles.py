@@ -38,7 +38,8 @@ class SampledRate(WindowedSum):
         return self.total / max(self.elapsed(now_s), self._window)
 
     def until_below(self, bound: float, now_s: float) -> float:
-        """Returns how many seconds to wait until the rate may have dropped to `bound`, if nothing more is recorded.
+        """Returns how many seconds to wait before checking again whether the rate has dropped to `bound`. The estimate
+        assumes that no more bytes are recorded.
 
         The result is 0 if the rate is already within the bound. Otherwise it is at least a millisecond, and at most the
         time until the oldest sample expires.

@@ -69,10 +69,11 @@ class CleanerPass:
         self._lane = manager.executor.lane(f"{self._log.log_dir}:compaction")
 
     def give_up(self, *, for_good: bool = False) -> None:
-        """Aborts the pass. A segment swap that is in progress still completes, even if it must wait for disk space.
+        """Aborts the compaction pass.
 
-        Set `for_good` if the log is about to close. The swap then stops waiting for disk space, and is completed by
-        `Log.close` or the next start.
+        If a segment is just being swapped in, that swap is normally finished first, even if it has to wait for disk
+        space. Set `for_good` if the log is about to close. The swap then does not wait for disk space, and `Log.close`
+        or the next start finishes it.
         """
         self._is_last |= for_good
         if not self.is_given_up:

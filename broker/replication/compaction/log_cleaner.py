@@ -58,7 +58,8 @@ IDLE_S: Final = 60.0
 """How long an idle compactor is kept."""
 FIRST_PAUSE_S: Final = 60.0
 LONGEST_PAUSE_S: Final = 3600.0
-"""The initial and maximum backoff for a log whose pass has failed."""
+"""The maximum backoff for a log whose compaction pass has failed. The backoff starts at `FIRST_PAUSE_S`, and doubles
+with each failure."""
 MAP_BYTES_MAX: Final = 2**31 - 1
 """The maximum size of one compactor's map from keys to offsets, as in Kafka."""
 IO_BUFFER_BYTES_MIN: Final = 16 * 1024
@@ -178,9 +179,8 @@ class _Inspection:
             log.roll(now_ms)
 
     def is_still_there(self, log: Log) -> bool:
-        """Whether a compaction pass could still start from this inspection, because the segments to compact and the
-        log's settings are unchanged. Later appends do not matter.
-        """
+        """Whether this inspection is still good for starting a compaction pass. It is if the segments to compact and
+        the log's settings have not changed since. Appends do not matter."""
         end_offset = self.cleanable.end_offset
         count = bisect_left(self._segments, end_offset, key=attrgetter("base_offset"))
         return (
@@ -281,9 +281,8 @@ class LogCleaner:
 
     @property
     def dead_compactors(self) -> int:
-        """The number of logs whose last compaction pass failed because the compactor process died. One is added if no
-        compactor process can be started.
-        """
+        """The number of logs whose last compaction pass failed because the compactor process died. If no compactor
+        process can be started at all, that counts as one more."""
         failures = [*self._failures.values(), *([] if self._compactor_failure is None else [self._compactor_failure])]
         return sum(failure.has_ended_compactor for failure in failures)
 

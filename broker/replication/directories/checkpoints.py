@@ -26,11 +26,11 @@ class CheckpointWriter:
         """
 
     def write(self, log_dir: str, logs: Iterable[Log] = ()) -> Done:
-        """Writes the directory's checkpoint files.
+        """Writes the directory's checkpoint files, and returns a future.
 
-        The future completes when the files reflect the current state of `logs` and list no deleted log. The future also
-        completes if the write fails because the directory is offline or full. After a full disk, the directory's
-        `is_checkpoint_due` shows that the write must be repeated.
+        When the future completes, the files normally have the current offsets of `logs`, and list no deleted log. But
+        the future also completes without an error if the directory is offline or full. If it was full, the directory's
+        `is_checkpoint_due` is set, and the write has to be repeated.
         """
         for log in logs:
             self._directories.note(log)

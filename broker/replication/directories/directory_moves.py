@@ -185,9 +185,11 @@ class DirectoryMoves:
         """Finishes an interrupted directory move by making the future log the partition's log. Call this when the
         partition has no current log.
 
-        Returns None if there is no future log, or if the original log may still exist. The original may exist if a
-        directory is offline, or if this node no longer has the directory `assigned`, which the metadata names for the
-        replica. Raises StorageError if the future log cannot be renamed.
+        `assigned` is the id of the replica's log directory according to the metadata.
+
+        Returns None if there is no future log. It also returns None if a directory is offline or `assigned` is no
+        longer among this node's directories, because the original log may then still exist there. Raises StorageError
+        if the future log cannot be renamed.
         """
         directories = self._directories
         future = directories.future_logs.get(topic_partition)
@@ -325,7 +327,8 @@ class DirectoryMoves:
     def _finish(self, move: _Move, future: Log) -> asyncio.Future[bool]:
         """Ends a move: pauses appends, copies the last records, and replaces the log with the future log.
 
-        The returned future has False if this must be retried, for example because too much is left to copy.
+        The result is an asyncio future. Its value is True if the move is complete, and False if this step must be
+        retried, for example because too much is left to copy.
         """
         finished: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
         replica, now_ms = move.replica, self._manager.clock.wall_ms()
@@ -400,7 +403,8 @@ class DirectoryMoves:
     def _set_aside(self, future: Log) -> None:
         """Renames a future log as stray instead of deleting it.
 
-        It may be the only copy, because the node may have crashed right after renaming the old log.
+        The future log may be the partition's only copy. That is the case if the node crashed at the end of a move,
+        between renaming the old log and renaming the future log.
         """
         logger.warning("%s belongs to no partition of this broker; it is renamed as stray", future.directory)
         self._remove(self._directories.mark_stray, future.topic_partition)

@@ -33,12 +33,13 @@ if TYPE_CHECKING:
 DISK_FULL_RETRY_S: Final = 1.0
 SYNC_THREADS: Final = 16
 THREAD_SHARE_S: Final = 0.002
-"""The target amount of sync work for one thread, in seconds. When many logs are flushed together, their expected total
-sync time divided by this value gives the number of threads.
-"""
+"""How many seconds of syncs each thread should get when many logs are flushed together. For example, 40 logs whose
+syncs take 0.2 ms each need 8 ms in total, and so are spread over 4 threads."""
 SLOW_SYNC_S: Final = 0.001
-"""The sync duration above which a group of flushes may start before the previous group has finished. For faster syncs,
-the resulting smaller groups would cost more CPU time than they save.
+"""The average sync duration from which flushes overlap: a group of flushes may then start before the previous group has
+finished.
+
+Overlapping makes the groups smaller, which costs CPU time. So it is only worthwhile if syncs are slow.
 """
 CATCHING_UP_AT_ONCE: Final = SYNC_THREADS
 
@@ -155,8 +156,8 @@ class Flusher:
     def _flush_alone(self, replica: Replica, up_to: int | None) -> None:
         """Flushes one log immediately, instead of with the next group of logs.
 
-        This is for a busy log in a slow directory. A flush can only begin between two of its writes, so it cannot wait
-        for the group.
+        This is for a busy log in a slow directory. The directory's thread is writing to such a log most of the time,
+        and a flush can only begin between two writes. When the next group starts, the log would probably be busy again.
         """
         log = replica.log
         if log.failure is not None or replica.is_stopped:

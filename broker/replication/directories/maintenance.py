@@ -136,7 +136,8 @@ class LogMaintenance:
     async def flush_largest(self) -> None:
         """Syncs the logs with the most unsynced bytes, until each directory is within `UNSYNCED_BYTES_MAX`.
 
-        It also syncs recovered logs that have not yet been verified on disk, while the page cache still has their data.
+        It also syncs the logs whose recovered data still has to be verified on the disk (`storage/rewrite.py`). That
+        must happen soon, before the page cache evicts the data.
         """
         unsynced: dict[str, dict[Replica, int]] = {}
         for path, replicas in self._by_directory():

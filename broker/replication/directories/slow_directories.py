@@ -26,15 +26,15 @@ SLOW_WRITE_S: Final = 0.02
 SUSPECT_FOR_S: Final = 30.0
 SLOW_FOR_FACTOR: Final = 10
 SLOW_FOR_S: Final = 5.0
-"""The longest time that a log directory counts as slow after its last slow write. Each slow write extends the slow
-period by SLOW_FOR_FACTOR times the write's duration, up to this limit. The period is kept short after a brief stall,
-because it is costly: writes then go to the directory's thread, where a small write takes three times as much CPU time
-as on the event loop.
+"""The longest time that a log directory counts as slow after its last slow write.
+
+Each slow write extends that time by SLOW_FOR_FACTOR times its own duration, up to this limit. So a brief stall has only
+a brief effect. That matters because all writes of a slow directory go to its thread, where a small write takes three
+times as much CPU time as on the event loop.
 """
 WAITS_SAMPLE_S: Final = 0.001
-"""How long the event loop thread's wait counters (`ThreadWaits`) are cached. Reading them takes longer than a small
-write, and caching makes a measurement wrong by at most this time.
-"""
+"""How long a reading of the event loop thread's wait counters (`ThreadWaits`) is reused. Reading the counters takes
+longer than a small write. Reusing a reading makes the measured wait wrong by at most this time."""
 STRETCH_S: Final = 0.005
 """The longest time that a directory's thread works before it reports results to the event loop."""
 
@@ -105,8 +105,8 @@ class SlowDirectories:
     def is_slow(self, log_dir: str) -> bool:
         """Whether the log directory currently counts as slow.
 
-        This also removes the expired entries of other directories, because the Produce fast path is off as long as
-        there is any entry.
+        As a side effect, this removes every directory whose slow period has ended from `slow`. The Produce fast path
+        stays disabled until `slow` is empty.
         """
         now_s = self._clock.monotonic()
         return log_dir in [each for each in list(self.slow) if _is_until(self.slow, each, now_s)]
@@ -173,10 +173,10 @@ class DirectoryThread:
         self._lane.run(self._do, tuple(self._waiting)).add_done_callback(self._on_done)
 
     def _do(self, works: tuple[_Work, ...]) -> tuple[list[WorkResult], float]:
-        """Runs the work items in order on the directory's thread, until STRETCH_S has passed.
+        """Runs work items in order on the directory's thread. It stops early once STRETCH_S has passed.
 
-        Returns the results of the items that ran, and the duration of the last slow write among them, or 0 if none was
-        slow.
+        Returns the results of the items that ran, and the duration of the last item that was slow because of the disk.
+        The duration is 0 if there was no such item.
         """
         outcomes: list[WorkResult] = []
         slow_s = 0.0

@@ -125,7 +125,8 @@ class WriteQueue:
     def _notify_replica(self) -> None:
         """Tells the replica about finished writes, so that it can advance its high watermark.
 
-        Does nothing if the log is already in use by further work, which will call this again when it ends.
+        Does nothing if the directory's thread has already begun more work on the log. This method is called again when
+        that work ends.
         """
         if self._replica.is_stopped or self.is_writing:
             return
@@ -175,10 +176,11 @@ class WriteQueue:
         return writes
 
     def _write(self, writes: list[_Write], leader_epoch: int) -> None:
-        """Writes the batches on the directory's thread, and stops at the first error.
+        """Writes the batches on the directory's thread. After a storage error, all remaining batches fail with the same
+        error.
 
-        That includes a full disk, although a smaller batch might still fit. If a later batch succeeded, its producer
-        would assume that the earlier one had succeeded too.
+        This applies even to a full disk, where a later, smaller batch might still fit. If that batch succeeded, its
+        producer would conclude that the failed batch before it had been written too.
         """
         log = self._replica.log
         failure: Exception | None = None
@@ -224,8 +226,11 @@ class WriteQueue:
         self._start_next()
 
     def _fail(self, write: _Write, error: Exception) -> None:
-        """Rejects a write. The rejection is recorded immediately, because the next queued batch may be written before
-        the future is awaited."""
+        """Rejects a write, and records the rejection for its producer (`rejected_batches.py`).
+
+        The rejection is recorded here rather than by the code that awaits the future. By then, the producer's next
+        queued batch could already have been written.
+        """
         code = error.code if isinstance(error, ApiError) else ErrorCode.KAFKA_STORAGE_ERROR
         self._replica.refused(write.batch, write.origin, code)
         if not write.future.done():

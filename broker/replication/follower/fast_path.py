@@ -46,9 +46,8 @@ class FastFetchLoop:
         self._slow = slow
         self._quota = quota
         self._sync_deadlines: Deadlines = {}
-        """The collection of pending timeouts to which this loop adds itself while it waits for a sync. Removing itself
-        cancels the timeout.
-        """
+        """The timeout bucket that this object was last added to. While the fast path waits for a sync, the object is a
+        key in this dictionary. Removing the key cancels the timeout."""
         self._advanced: list[FetchState] = []
         self.fetches = 0
         """The number of fetches that the fast path has built and sent, not counting the request that is passed to
@@ -139,9 +138,10 @@ class FastFetchLoop:
         return True
 
     def on_changed(self) -> None:
-        """Hands control back to the fetcher's task if the fast path is waiting for a sync.
+        """Call this when a partition has changed in any way other than its fetch offset.
 
-        Call this when a partition has changed, because the fast path can update only the offsets in its next request.
+        The fast path can update only offsets in its next request. So if it is waiting for a sync before sending that
+        request, it stops and hands control back to the fetcher's task.
         """
         if self._sync_deadlines.pop(self, None) is not None:
             self.expire()

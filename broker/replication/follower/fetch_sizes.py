@@ -23,8 +23,8 @@ class FetchSizes:
         self._is_throttled = is_throttled
 
     def first_bytes(self, partitions: int) -> int:
-        """Returns the fetch size for a replica outside the ISR, while it is not yet known how far behind that replica
-        is.
+        """Returns how many bytes to request in the first fetch of a replica outside the ISR, when its lag is still
+        unknown.
 
         `partitions` is the number of such replicas. They share a small total, because a large response would delay the
         in-sync partitions that producers wait for.

@@ -58,8 +58,10 @@ fetch.
 """
 SHORTEST_WAIT_S: Final = 0.01
 WAIT_GROWTH: Final = 0.1
-"""The factor that gives a fetch's `max_wait_ms` from the time since partitions were last added. More partitions often
-follow soon, so the wait starts short and grows.
+"""A fetch's maximum wait, as a fraction of the time since partitions were last added to the fetcher. For example, two
+seconds after an addition, a fetch waits at most 200 ms.
+
+The wait starts short because more partitions often follow soon, and a waiting fetch would delay them.
 """
 REMOTE_LOOKUPS_MAX: Final = 8
 SYNC_WAIT_S: Final = 1.0
@@ -240,10 +242,10 @@ class ReplicaFetcher:
             self._idle = None
 
     async def _until_synced(self) -> None:
-        """Waits until the appended records are synced, where that is required before the next fetch.
+        """Waits until the appended records are synced, for the partitions that must sync before their next fetch.
 
-        Partitions that need no sync wait too, instead of getting a separate fetch. Logs are synced together, and that
-        is usually quick.
+        The fetcher's other partitions wait too, instead of being fetched in a separate request. That costs little,
+        because the logs are synced together, which is usually quick.
         """
         start_s = self._clock.monotonic()
         end_s = start_s + SYNC_WAIT_S
@@ -295,8 +297,10 @@ class ReplicaFetcher:
         return response
 
     def _wait_ms(self, now_s: float) -> int:
-        """Returns `max_wait_ms` for the next fetch. The wait ends no later than the earliest partition backoff, and is
-        0 if more new partitions are waiting to be added to the session.
+        """Returns `max_wait_ms` for the next fetch.
+
+        The result is 0 if some partitions still have changes to send to the leader. If a partition is backing off after
+        an error, the wait ends in time for its retry.
         """
         if self.machine.has_news:
             return 0
@@ -514,8 +518,11 @@ class ReplicaFetcher:
             self.machine.truncated(state)
 
     async def _lower_checkpoint(self, replica: Replica, cut: Truncation) -> None:
-        """Lowers the checkpointed recovery point before truncating, because the records that replace the tail will not
-        be synced yet."""
+        """Lowers the log's checkpointed recovery point before a truncation.
+
+        Otherwise the checkpoint would claim that the records appended after the truncation are synced, although they
+        are not.
+        """
         manager, partition_log = self._manager, replica.log
         directory = manager.directories.of(partition_log)
         job = manager.directories.checkpoint_before_truncation(partition_log, cut.offset)

@@ -30,9 +30,8 @@ class FollowerStartOffsets:
         self._write_checkpoint = write_checkpoint
         self._on_stored = on_stored
         self._reported: dict[Replica, int] = {}
-        """For each log whose new log start offset is not checkpointed yet, the previous one, which is still reported to
-        the leader.
-        """
+        """The log start offset to report to the leader, for each replica whose new log start offset is not checkpointed
+        yet. The value is the replica's previous log start offset."""
 
     def reported_offset(self, replica: Replica) -> int:
         start_offset = replica.log.log_start_offset

@@ -53,10 +53,13 @@ from storage.log_config import LogConfig
 FIRST_BACKOFF_S: Final = 0.02
 NO_EPOCH: Final = -1
 NAMED_AT_ONCE: Final = 80
-"""The most partitions that one fetch request adds to a session. After a failover, adding thousands at once would block
-both brokers for long, so they are spread over consecutive requests. The limit does not apply to new offsets of
-partitions that are already in the session. Producers wait for those offsets, and without them the leader would send the
-same records again.
+"""The most partitions that one fetch request adds to a fetch session.
+
+After a failover, adding thousands at once would block both brokers for a long time. So they are spread over consecutive
+requests.
+
+Partitions that are already in the session do not count, and their new fetch offsets are always sent. Producers are
+waiting for those offsets, and without them the leader would send the same records again.
 """
 CATCHING_UP_SHARE: Final = 0.25
 """The fraction of the partitions added by one fetch (`NAMED_AT_ONCE`) that is reserved for replicas that are catching
@@ -282,9 +285,12 @@ class FetchState:
     def __init__(self, replica: Follower, leader_epoch: int, *, is_awaited: bool) -> None:
         self.replica = replica
         self.is_awaited = is_awaited
-        """Whether the leader's high watermark, and so producers, may be waiting for this replica. It becomes true as
-        soon as the replica's fetch offset reaches the last known high watermark, even before the metadata shows the
-        replica in the ISR. It becomes false if a response leaves the replica behind the high watermark.
+        """Whether the leader may be waiting for this replica before it advances the high watermark. Producers then wait
+        for the replica too.
+
+        It becomes true as soon as the replica fetches from the leader's high watermark, which is before the metadata
+        shows the replica in the ISR. It becomes false if the replica is still behind the high watermark after a
+        response.
         """
         self.key: FetchKey = (replica.topic_id, replica.topic_partition.partition)
         self.leader_epoch = leader_epoch
@@ -295,8 +301,10 @@ class FetchState:
         first response.
         """
         self.had_backlog = False
-        """Whether the replica was still lagging before the last response. Even if it has now caught up, the next
-        response may be large, because it has all records that were written in the meantime.
+        """Whether the replica was behind the leader's high watermark before the last response.
+
+        If so, the next response may be large even if the replica has caught up now. It contains all records that
+        producers wrote while the last response was being transferred.
         """
         self.has_matched = False
         """Whether a fetch has succeeded since the last truncation, which shows that the log has not diverged from the
@@ -348,8 +356,8 @@ class FetchState:
     def has_backlog(self) -> bool:
         """Whether the replica is catching up: it has old records to fetch, and no producer waits for it.
 
-        A replica that must fetch its last batches again after a crash (`unconfirmed`) counts too, because that response
-        will also have all later records.
+        This includes a replica that must fetch its last batches again after a crash (`unconfirmed`). The response to
+        that fetch may be large, because it also has all records written since the crash.
         """
         return not self.is_awaited and (bool(self.lag) or self.unconfirmed is not None)
 
@@ -393,10 +401,11 @@ class FetcherStateMachine:
         self._lagging: dict[FetchKey, None] = {}
         """The lagging partitions, which a replication quota may throttle."""
         self._reentering: set[FetchKey] = set()
-        """The partitions that must leave the fetch session for one request and then be added again.
+        """The partitions that may have missed a high watermark update. Each is removed from the fetch session for one
+        request, and then added again.
 
-        They may have missed a high watermark update, and the leader resends an unchanged high watermark only for a
-        partition that is new to the session.
+        That makes the leader send the high watermark again. Otherwise the leader would send it only after its next
+        change.
         """
         self.session = FollowerSession()
 
@@ -506,10 +515,10 @@ class FetcherStateMachine:
 
     @property
     def awaits_sync(self) -> bool:
-        """Whether the next fetch must wait for a log to be synced.
+        """Whether the next fetch must wait until a log has been synced.
 
-        If producers wait for any of this fetcher's partitions (`is_awaited`), only the syncs of those partitions count.
-        Otherwise all syncs count.
+        Normally the fetch waits only for the partitions that producers are waiting for (`is_awaited`). If this fetcher
+        has no such partition, the fetch waits for all pending syncs.
         """
         if not self._unsynced:
             return False
@@ -786,11 +795,12 @@ class FetcherStateMachine:
             self._lagging.pop(state.key, None)
 
     def overlapped(self, state: FetchState, first_offset: int) -> None:
-        """Schedules a truncation to `first_offset`, because the leader has sent a batch that starts there, before this
-        log's end.
+        """Schedules a truncation to `first_offset`. Call this when the leader has sent a batch that begins there,
+        before this log's end.
 
-        That happens if the log's first records were deleted or the log was truncated, at an offset inside a batch. The
-        leader's whole batch then replaces the part that this log has.
+        For example, this log ends at offset 105, and the leader's batch has the offsets 100 to 109. The log is
+        truncated to 100, so that the whole batch can be appended. A log can end inside a batch after a deletion of
+        records or a truncation.
         """
         if self.is_current(state):
             log = state.replica.log

@@ -217,8 +217,9 @@ _FUTURES: Final = (asyncio.Future, Deferred)
 
 
 def expire_fetches(awaited: Iterable[object]) -> None:
-    """Ends the wait of each delayed fetch among a connection's pending responses, because the responses after it cannot
-    be sent before it.
+    """Ends the wait of every fetch that is pending on a connection. `awaited` is `Connection.awaited`.
+
+    Responses are sent in order, so a waiting fetch would otherwise delay all later responses on its connection.
     """
     for each in awaited:
         if isinstance(each, DelayedFetch):

@@ -71,9 +71,8 @@ def take_positions(
 
 
 def _keeps_consumer(host: FetchHost, replica: Replica, params: FetchParams, offset: int) -> bool:
-    """Whether this broker will serve the consumer itself, instead of redirecting it to another replica, at least until
-    the replica's state changes.
-    """
+    """Whether this broker will keep serving the consumer until the replica's state changes. False if it might redirect
+    the consumer to another replica before then."""
     state = replica.state
     if not state.is_leader:
         return state.is_follower_in_isr and not params.leader_only

@@ -51,8 +51,10 @@ NOT_URGENT: Final = frozenset({ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOP
 COPIED_BYTES_MAX: Final = 16 * 1024
 """The largest file range that is copied into a fetch response. Copying is cheaper than sending it separately."""
 LOOKUPS_MAX: Final = 256
-"""The most index lookups on disk that one fetch performs. With more, the segment files opened for early lookups could
-be closed again before they are read. The data would probably not fit in the response anyway.
+"""The most index lookups on disk that one fetch performs.
+
+Each lookup opens a segment file, and the number of open files is limited. With more lookups, the first files could be
+closed again before the fetch reads them. The data of more partitions would probably not fit in the response anyway.
 """
 
 # Shared by all responses that do not set them; nothing ever changes these.
@@ -136,7 +138,8 @@ class FetchResult:
         self.remaining_bytes = remaining_bytes
         """The number of bytes that may still be added to the fetch response."""
         self.backlog_bytes = remaining_bytes // 2
-        """The part of the remaining byte budget that a follower's partitions outside the ISR may still use."""
+        """How many more bytes the response may have for partitions whose follower is outside the ISR. These partitions
+        start with half of the response's size limit."""
         self.responses: PartitionResponses = []
         self.size = 0
         self.has_records = False
@@ -237,9 +240,9 @@ def read_all(
 
 
 def is_at_leaders_end(replica: Replica, requested: FetchPartition) -> bool:
-    """Whether the fetch offset is at the leader's log end, with no new high watermark to send.
+    """Whether the fetch is at the leader's log end offset, and there is no new high watermark to send.
 
-    If so, a fetch that found nothing would still find nothing, so this cheap check saves reading the partition again.
+    This is a cheap way to tell that reading the partition again would return nothing new.
     """
     state = replica.state
     return (
@@ -274,10 +277,10 @@ def available_bytes(manager: FetchHost, params: FetchParams, replica: Replica, r
 
 
 def readable_bytes(log: Log, offset: int, max_bytes: int, end_offset: int, min_bytes: int) -> int:
-    """Returns the number of bytes that can be read from `offset` on.
+    """Returns how many bytes can be read between `offset` and `end_offset`, up to about `max_bytes`.
 
-    If there are only unused offsets, it returns `min_bytes`, so that the fetch ends at once and the reader can skip
-    them. Raises the same errors as `Log.read` with `wait=False`.
+    The range may have offsets but no batches, as after compaction. The result is then `min_bytes`, so that the fetch
+    stops waiting and the reader can skip those offsets. Raises the same errors as `Log.read` with `wait=False`.
     """
     recent = log.locate_recent(offset, max_bytes, end_offset)
     if recent is not None:
@@ -431,13 +434,14 @@ def _fit_to_records(
     result: FetchResult,
     wait: bool,
 ) -> int:
-    """Returns a partition's byte limit when the response is reduced for a slow link. The limit is adjusted so that the
-    partition gets either a whole batch with records or nothing.
+    """Adjusts a partition's byte limit, `max_bytes`, in a response that the broker has made smaller for a slow link.
+    Returns a limit with which the partition gets at least one whole batch with records, or 0.
 
     Compaction leaves empty batches, and some clients, such as KafkaJS, advance their position only when they get
-    records. If a response held only an empty batch and part of the next, such a client would fetch the same bytes
-    forever. So the first partition with records may exceed the reduced limit, though not the client's own limits. A
-    later partition whose batch does not fit gets nothing, and so is read first in the next fetch.
+    records. Given only an empty batch and part of the next, such a client would fetch the same bytes forever.
+
+    So the first partition with records gets a higher limit if it needs one, up to the client's own limits. A later
+    partition whose batch does not fit gets 0, and is read first in the next fetch.
     """
     allowed_bytes = min(requested.max_bytes, params.max_bytes + params.withheld_bytes - result.size)
     if (result.has_records or result.cold) and not 0 < max_bytes < allowed_bytes:
@@ -536,8 +540,9 @@ def records_at(log: Log, file: File, position: int, size: int) -> Any:
 def _missing_end(log: Log, end_offset: int) -> bytes:
     """Returns an empty batch that stands in for the log's last batches, if compaction has removed those.
 
-    Without it, readers would wait before the log's end until the next append: followers would never catch up, and
-    consumers never reach the end. Apache Kafka's cleaner leaves such a batch in the log, but older releases did not.
+    The empty batch lets a reader advance to `end_offset`. Without it, followers would not catch up and consumers would
+    not reach the end until another record is appended. Apache Kafka's cleaner leaves such a batch in the log, but older
+    releases did not.
     """
     last_offset = end_offset - 1
     epoch = log.leader_epochs.epoch_for_offset(last_offset)

@@ -77,7 +77,8 @@ class FetchContext:
         return self.error, NO_SESSION, responses
 
     def foreseen(self, responses: PartitionResponses) -> PartitionResponses:
-        """Returns the partitions that `finish` would leave in the response, and changes nothing."""
+        """Returns the partitions that the response would contain if `finish` were called now. Unlike `finish`, this
+        does not update the session."""
         return responses
 
     def throttled(self) -> tuple[ErrorCode, int, PartitionResponses]:
@@ -245,8 +246,10 @@ class FetchSessions:
         self._sessions[session.id] = self._sessions.pop(session.id)
 
     def refuses(self, size: int) -> bool:
-        """Whether a new session with `size` partitions would be refused. That is so if the cache is full, and has just
-        refused a session that was at least as large.
+        """Whether a new session with `size` partitions can be refused without searching for a session to evict.
+
+        That is the case if the cache is full, and such a search has recently failed for a session of at least this
+        size.
         """
         is_full = len(self._sessions) >= self._slots_max
         return is_full and size <= self._refused_size and self._clock.monotonic() < self._refused_until_s

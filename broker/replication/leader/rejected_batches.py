@@ -52,8 +52,10 @@ By then a client has abandoned a silent connection and its in-flight requests. I
 its later batches reach the log's normal sequence check after this time.
 """
 BEGINNINGS: Final = 3
-"""How many times a producer must begin its retries with the same batch before the broker assumes that it has dropped
-all earlier batches. Once is not enough, because late requests from a lost connection look the same.
+"""How many times in a row a producer must restart its retries at the same batch before the broker assumes that the
+producer has dropped all earlier batches.
+
+A single restart proves nothing, because a late request from a broken connection looks the same.
 """
 AWAITS_SPLIT: Final = ErrorCode.NOT_ENOUGH_REPLICAS
 """The error for batches that arrive while a producer may still be splitting its oversized first batch. This code is
@@ -91,10 +93,10 @@ class _Rejection:
         self.came(sequence)
 
     def came(self, sequence: int) -> None:
-        """Records that the batch with this sequence was rejected as well.
+        """Records that another batch of the producer was rejected. `sequence` is its first sequence.
 
-        If the producer keeps starting its retries with this batch, it has given up the earlier ones, and `first` moves
-        up to this sequence.
+        A producer restarts its retries at the oldest batch that it still has. So if it restarts at this batch
+        `BEGINNINGS` times, it has dropped the earlier ones, and `first` is set to `sequence`.
         """
         if not _is_behind(sequence, self._latest):
             self._beginnings = self._beginnings + 1 if sequence == self._beginning else 1
@@ -152,11 +154,10 @@ class RejectedBatches:
             raise ApiError(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, message)
 
     def reason(self, replica: LeaderReplica, records: memoryview | None, code: ErrorCode) -> ErrorCode:
-        """Returns the error code to send to the producer for records that were rejected with `code`, and remembers the
-        rejection.
+        """Remembers that `records` were rejected with `code`, and returns the error code to send to the producer.
 
-        If the batch is out of order only because an earlier batch was rejected, the result is that earlier batch's
-        error.
+        That is normally `code` itself. But a batch may be out of order only because an earlier batch was rejected. It
+        then gets the same error as the earlier batch, instead of OUT_OF_ORDER_SEQUENCE_NUMBER.
         """
         if code not in (ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.MESSAGE_TOO_LARGE) and code not in PASSING:
             return code

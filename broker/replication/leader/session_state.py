@@ -129,9 +129,8 @@ class FetchSession:
         self.unsent: Partitions = {}
         """The idle partitions whose new high watermark has not been sent to the client yet."""
         self.reader: object = None
-        """A value that identifies the client and its fetch parameters. If it changes, all idle partitions are read
-        again.
-        """
+        """The client's identity and fetch parameters in the last request. If the next request has different ones, the
+        session reads all its partitions again, including the idle ones."""
         self.waiting: DelayedFetch | None = None
         """The fetch that waits for partitions of this session."""
         self.reads = 0
@@ -204,9 +203,8 @@ class FetchSession:
         return sorted((self.active | self.unsent).values(), key=_RANK)
 
     def count_read(self) -> None:
-        """Counts a fetch in the metrics of the idle partitions. They are not actually read, because `to_read` leaves
-        them out.
-        """
+        """Counts one more fetch of this session. The count is used for the fetch metrics of the idle partitions, which
+        the fetch skips."""
         self.reads += 1
         for key in self.unsent:
             self.idle[key].counted_reads += 1
