@@ -37,8 +37,9 @@ def bind_all(host: str | None, port: int) -> list[socket.socket]:
     A host of None binds every interface, in both address families if available. Port 0 picks a free port. A name binds
     all its addresses, because clients try each in turn.
 
-    The port must be free where Apache Kafka would listen, which is the first IPv4 address if there is one; otherwise an
-    OSError names the address. Other addresses may be unavailable: /etc/hosts often lists ::1 on a system without IPv6.
+    One address is required: the one on which Apache Kafka would listen, which is the host's first IPv4 address if it
+    has any. If that address cannot be bound, this raises an OSError that names it. Other addresses are skipped if they
+    are unavailable, because /etc/hosts often lists ::1 on a system without IPv6.
     """
     if host in (None, "", _ANY_V4):
         try:
@@ -83,8 +84,9 @@ def bind(host: str | None, port: int) -> socket.socket:
 def start_listening(sockets: Iterable[socket.socket], backlog: int) -> None:
     """Starts listening on the sockets from `bind_all`.
 
-    Until a socket listens, another program can bind the same port, and the first to listen wins. If that is the other
-    program, this raises the same OSError as `bind_all` would. uvloop would instead close the sockets silently.
+    Binding does not reserve a port: until a socket listens, another program can bind the same port and listen first.
+    This function then raises the same OSError as `bind_all` does for a port in use. If listening were left to uvloop,
+    it would close the sockets without reporting the error.
     """
     for each in sockets:
         try:

@@ -69,9 +69,8 @@ class TlsOwner(Protocol):
 
 
 Schedule = Callable[[Callable[[], None], bool], None]
-"""A function that runs a TLS handshake step, now or later. Its second argument says whether this side has already run
-its first step.
-"""
+"""A function that runs a TLS handshake step, now or later. Its arguments are the step, and whether an earlier step of
+the same handshake has already run."""
 
 
 def _at_once(step: Callable[[], None], has_begun: bool) -> None:
@@ -225,8 +224,10 @@ class TlsTransport(asyncio.BufferedProtocol):
 
     @property
     def _awaits_first_step(self) -> bool:
-        """Whether a client's hello has arrived, but the server has not begun the handshake. A client that leaves in
-        this state has given up waiting, which does not count as a failed authentication.
+        """Whether the client's hello has arrived, but the server has not begun the handshake yet.
+
+        If the client disconnects in this state, it has only given up waiting. That is not counted as a failed
+        authentication.
         """
         return self._is_server and not self._has_begun and self._incoming.pending > 0
 

@@ -21,8 +21,8 @@ BATCH_MAX: Final = 128
 that systems have by default.
 """
 UNOPENED_MIN: Final = 8
-"""The minimum number of sockets that the acceptor may accept ahead of the server. It applies when the server is at its
-connection limit, and will only close them."""
+"""How many sockets the acceptor may accept in one go even if the server has no room for more connections. The server
+then only closes them."""
 
 ProtocolFactory = Callable[[], asyncio.BaseProtocol]
 
@@ -36,7 +36,8 @@ class Acceptor:
         self._find_room = find_room
         self._unopened: set[asyncio.Task[None]] = set()
         self.behind_s = -math.inf
-        """The last time that an accept queue held more connections than one batch, and so may have overflowed."""
+        """The last time that more connections were waiting in the kernel's accept queue than one batch could take. The
+        queue may have overflowed then."""
 
     def accept(self, bound: socket.socket, make: ProtocolFactory) -> asyncio.BaseProtocol:
         """Returns the protocol for the connection that the event loop has accepted on `bound`. Also accepts a batch of

@@ -26,8 +26,9 @@ TURN_SHARE: Final = 0.25
 TURN_MAX_S: Final = 0.05
 """The maximum time spent on TLS handshakes per event loop iteration.
 
-Up to this limit, handshakes get more time the longer the iteration's other work takes. Otherwise a saturated node would
-admit hardly any clients.
+The time for handshakes is proportional to the time that the iteration spent on other work, between `TURN_S` and this
+limit. With a fixed short time, a busy node would complete very few handshakes, because it has few iterations per
+second.
 """
 OVERLOAD_AFTER_S: Final = 1.0
 OLDEST_EVERY: Final = 4
@@ -84,8 +85,8 @@ class HandshakeQueue:
     def cancel(self, step: Step, queue_key: Hashable = None) -> None:
         """Removes the queued handshake of a closed connection.
 
-        Under overload, only an occasional step goes to the oldest client in the queue, and it should not be wasted on a
-        closed connection.
+        Under overload, the queue serves its newest clients first, and its oldest client only now and then. Closed
+        connections would pile up at the old end, and use up those rare steps.
         """
         if (queue := self._queues.get(queue_key)) is not None:
             queue.queued_s.pop(step, None)

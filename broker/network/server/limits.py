@@ -11,8 +11,11 @@ from typing import Protocol
 TICK_S = 1.0
 SLOW_SENDER_GRACE_S = 30.0
 SLOW_SENDER_MIN_BYTES_PER_S = 2000
-"""The minimum rate at which a request's bytes must arrive. It is enforced once a grace period is over, or from the
-start if other connections are waiting for request memory."""
+"""The minimum rate at which a client must send a request that it has begun. Slower clients are disconnected.
+
+Each request normally gets a grace period first. While other connections are waiting for request memory, the shorter
+`STALLED_S` applies instead.
+"""
 STALLED_S = 5.0
 """How many seconds a sender may fall behind `SLOW_SENDER_MIN_BYTES_PER_S` while other connections are waiting for the
 memory that its request holds."""
@@ -45,8 +48,8 @@ class SenderPace:
     def classify(self, now_s: float, arrived_bytes: int) -> None:
         """Marks the sender as slow if its request is arriving at less than `FAST_BYTES_PER_S`.
 
-        The node must have been reading for at least one timer tick. A shorter measurement says more about the node's
-        load than about the sender.
+        Does nothing until the node has been reading the request for at least one timer tick. Over a shorter time, a low
+        rate is more likely caused by a busy node than by a slow sender.
         """
         self.set_reading(self._reading_since_s is not None, now_s)
         reading_s = self._counted_s + min(self._uncounted_s, TICK_S)
@@ -67,7 +70,8 @@ class SenderPace:
     def is_stalled(self) -> bool:
         """Whether the sender has fallen `STALLED_S` seconds behind the minimum rate.
 
-        Being ahead of that rate earlier does not help, so a sender that stops after a fast start is stalled too.
+        Bytes that were sent faster than that rate earn no credit for later. So a sender that starts fast and then stops
+        is stalled after `STALLED_S`.
         """
         return self._behind_s >= STALLED_S
 
@@ -136,11 +140,11 @@ class IdleWheel:
                 del self._buckets[bucket]
 
     def close_silent(self, connections: Iterable[WatchedConnection]) -> None:
-        """Closes each of `connections` that has been silent for `STALLED_S`. Pass only connections whose queued
-        requests hold memory that others wait for.
+        """Closes each of `connections` that has had no activity for `STALLED_S`. Pass only connections that hold
+        request memory which other connections are waiting for.
 
-        Call this before `tick`, so that silence is measured only up to the previous tick. A stall of the node itself
-        then does not count as the peer's silence.
+        Call this before `tick`, so that the inactivity is measured only up to the previous tick. If the node itself has
+        stalled since then, that time does not count against the peer.
         """
         for each in connections:
             if self.now_s - each.last_active_s >= STALLED_S:

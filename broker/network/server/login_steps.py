@@ -101,8 +101,10 @@ async def _retry_login_step(
 
 
 def start_during_login(connection: Connection, login: Login, frame: Frame) -> Outcome:
-    """Handles a frame that arrives during SASL authentication. It is either a raw SASL token, after a version 0
-    handshake, or a request for an API that needs no login.
+    """Handles a frame that arrives during SASL authentication.
+
+    After a SaslHandshake request of version 0, the frame is a raw SASL token. Otherwise it must be a request for one of
+    the APIs in `BEFORE_LOGIN`, or the connection is closed.
     """
     if login.takes_tokens:
         token = bytes(frame)

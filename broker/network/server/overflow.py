@@ -22,8 +22,11 @@ from broker.network.server.limits import FAST_BYTES_PER_S, SenderPace
 
 TURN_S: Final = 0.05
 SLOW_TURN_INTERVAL_S: Final = 5 * TURN_S
-"""How often a slow sender may read beyond the full request memory without being interrupted, even if fast senders are
-waiting."""
+"""The interval at which a slow sender gets priority, so that fast senders cannot starve it.
+
+While request memory is full, only one sender at a time may read on, and a fast sender normally interrupts a slow one.
+Once per interval, a slow sender is not interrupted.
+"""
 _LAST_READ_S: Final = 0.002
 
 
@@ -51,13 +54,13 @@ class LargeRequestReader(Protocol):
 class _Turn:
     reader: LargeRequestReader
     is_protected: bool
-    """Whether this reader keeps its permission to read beyond the memory limit for its full time, even if a fast sender
-    is waiting."""
+    """Whether a waiting fast sender must not interrupt this reader. A slow reader gets this protection once per
+    `SLOW_TURN_INTERVAL_S`."""
     missing_bytes_min: int
-    """The limit of this reader's permission to read beyond the memory limit: it must stop when `missing_bytes` has
-    fallen to this value.
+    """The lowest value that the reader's `missing_bytes` may reach while request memory is full.
 
-    If it read more, the bytes that all readers hold beyond the limit would exceed the maximum request size.
+    Below it, all readers together would exceed the memory limit by more than the maximum request size. To make room,
+    the connections of interrupted readers are then closed.
     """
     checked_missing_bytes: int
     is_received: bool = False
@@ -74,8 +77,11 @@ class OverflowQueue:
         self._is_memory_full = False
         self._turn: _Turn | None = None
         self._missing_at_first: dict[LargeRequestReader, int] = {}
-        """For each reader, how many bytes of its request were missing before it was first allowed to read beyond the
-        memory limit. Slow readers also have an entry while they wait for that."""
+        """Each reader's `missing_bytes` at the time when it first got permission to read beyond the memory limit. The
+        difference from its current `missing_bytes` is how much it has read beyond the limit.
+
+        A slow reader already gets its entry while it waits for the permission.
+        """
         self._slow_turn_due_s = 0.0
         self._timer: asyncio.TimerHandle | None = None
 
@@ -89,8 +95,8 @@ class OverflowQueue:
     def on_memory_free(self, free_bytes: float) -> None:
         """Resumes as many waiting readers as can finish their requests within `free_bytes`.
 
-        Resuming all at once would fill the memory with incomplete requests. In case the resumed readers receive
-        nothing, a timer later resumes the remaining ones.
+        If all readers were resumed, they would fill the memory with incomplete requests again. The readers that keep
+        waiting are resumed later by a timer, in case the resumed ones receive no data.
         """
         self._is_memory_full, self._turn = False, None
         self._missing_at_first.clear()
@@ -129,9 +135,10 @@ class OverflowQueue:
             self._turn.is_received = True
 
     def on_released(self, reader: LargeRequestReader) -> None:
-        """Records that the reader's complete requests have been freed.
+        """Records that the memory of the reader's complete requests has been freed.
 
-        This ends its permission to read beyond the memory limit, if it had it.
+        If this reader has the permission to read beyond the memory limit, and its large request is complete, the
+        permission passes to the next waiting reader.
         """
         if self._turn is not None and self._turn.reader is reader and self._turn.is_received:
             self._turn = None
@@ -170,9 +177,10 @@ class OverflowQueue:
         self._on_waiting()
 
     def _find_slow_reader(self) -> LargeRequestReader | None:
-        """Returns the slow reader that has waited longest and may now read beyond the memory limit, or None.
+        """Chooses the slow reader that may read beyond the memory limit next. Returns None if none qualifies.
 
-        A reader qualifies only if its request fits into the extra memory that slow readers may use.
+        Slow readers together may exceed the limit by half of the maximum request size. The first one that began to wait
+        always qualifies. Later ones qualify only if the rest of their request fits into that allowance.
         """
         slow = [each for each in self.waiting if each.pace.is_slow]
         if not slow:

@@ -64,8 +64,8 @@ class Reader:
         self.is_receiving = False
         """Whether a request has partly arrived. `pace` then measures how fast it arrives."""
         self.is_receiving_large = False
-        """Whether the connection has begun to read a large request that is not complete yet. While this is true,
-        reading is paused only if request memory runs out."""
+        """Whether the connection is in the middle of reading a large request. The connection then keeps reading even if
+        it cannot start another request yet, and pauses only if request memory runs out."""
         self.pace = SenderPace()
 
     def open(self, owner: ReaderOwner, transport: asyncio.Transport) -> None:

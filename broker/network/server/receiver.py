@@ -101,10 +101,12 @@ class Receiver:
         return int.from_bytes(self._frame[:_API_KEY_BYTES], "big")
 
     def buffer(self, spare_bytes_max: int = sys.maxsize, *, sparing: bool = False) -> memoryview:
-        """Returns the buffer for the next read. The frame's own buffer grows by at most `spare_bytes_max`.
+        """Returns the buffer for the next read from the socket.
 
-        `received` must be called before another receiver uses the scratch buffer. With `sparing` the buffer is small,
-        because request memory is exhausted and the data may have to be kept.
+        This is either the incomplete frame's own buffer, or the scratch buffer that all connections share. So call
+        `received` before any other connection reads. The frame's buffer is enlarged by at most `spare_bytes_max`. Set
+        `sparing` while request memory is full. Only a small part of the scratch buffer is then offered, because the
+        bytes that are read may have to stay in memory.
         """
         frame = self._frame
         if frame is not None:

@@ -29,20 +29,21 @@ GROWTH_MAX: Final = 8
 many links let a burst pass above their rate.
 """
 DELAYED_ACK_S: Final = 0.04
-"""How long a receiver that is not reading delays its TCP acknowledgements. The delay makes the measured round trip look
-longer, so it is subtracted."""
+"""How long a consumer's kernel delays TCP acknowledgements while the application is not reading. This delay is
+subtracted from the measured round-trip time."""
 UNDERESTIMATE_MAX: Final = 3
-"""Limits the correction for delayed TCP acknowledgements: subtracting `DELAYED_ACK_S` may shorten the measured round
-trip by at most this factor.
+"""The largest factor by which subtracting `DELAYED_ACK_S` may reduce the measured round-trip time. For example, a
+measured 45 ms becomes 15 ms, not 5 ms.
 
-The delay may really come from the network link. A response then takes at most this many times longer than the target,
-`RESPONSE_S`.
+The limit is needed because the measured time may be real network latency, with no delayed acknowledgement. In that
+case, a response takes at most this many times longer than the target, `RESPONSE_S`.
 """
 PAUSE_S: Final = 2.0
-"""How long a consumer must be idle to count as paused. Time spent transferring a response does not count as idle.
+"""How long a consumer must go without fetching to count as paused. The time for transferring its last response is not
+included.
 
-A paused consumer keeps its response size limit when it reconnects. An application that exits while it is reading does
-not count as paused, so after a restart it gets a small first response, which arrives quickly.
+A paused consumer keeps its response size limit when it reconnects. An application that exits in the middle of consuming
+is not paused. After a restart it begins with the small initial limit, so that its first response arrives quickly.
 """
 KEPT_S: Final = 3600.0
 PAUSED_CONSUMERS_MAX: Final = 1000
@@ -53,12 +54,13 @@ def is_near(info: TcpInfo) -> bool:
 
 
 def _estimate_transfer_s(before: TcpInfo, after: TcpInfo) -> float:
-    """Estimates how long the network needed to transfer the bytes sent between two samples, not counting time in which
-    the receiver had stopped reading.
+    """Estimates how long the network took to transfer the bytes that were sent between two samples of TCP statistics.
+    Time in which the receiver had stopped reading is left out.
 
-    A receiver that stops reading shows up as time with a full TCP receive window. But a small window on a high-latency
-    link is often full even while the receiver reads. So this computes how long the bytes would take at one window per
-    round trip. Only the full-window time beyond that is treated as a pause.
+    The kernel reports for how long the receive window was full, which is the sign of a receiver that has stopped
+    reading. But on a high-latency link, a small window is often full even while the receiver reads. So this first
+    computes how long the bytes would take at one window per round trip. If the window was full for longer than that,
+    the excess counts as the receiver's pause.
     """
     size, busy_s = after.acked_bytes - before.acked_bytes, after.busy_s - before.busy_s
     window_full_s = after.window_full_s - before.window_full_s
@@ -98,12 +100,13 @@ class ResponseLimit:
         self.max_bytes = max(deliverable, BYTES_MIN if transfer_s > RESPONSE_S else self.max_bytes)
 
     def may_pass_on(self, info: TcpInfo, now_s: float) -> bool:
-        """Whether the consumer's next connection may inherit this limit, because this one closed while the consumer was
-        paused. `info` has the TCP statistics at the close.
+        """Whether the consumer's next connection may start with this limit. `info` has the TCP statistics at the close
+        of this connection.
 
-        There are two exceptions. The first is a last transfer that was too slow for this limit: the client may have
-        timed out because its link has become slower. The second is a limit under which no response has been delivered
-        yet, because behind a proxy, a slow link looks like a pause.
+        Three conditions must hold. First, the consumer was paused (`PAUSE_S`) when the connection closed. Second, the
+        last transfer was fast enough for this limit; otherwise the client may have timed out because its link has
+        become slower. Third, at least one sizeable response has arrived on this connection; otherwise the apparent
+        pause may be a slow link behind a proxy.
         """
         size, transfer_s = info.acked_bytes - self._last.acked_bytes, _estimate_transfer_s(self._last, info)
         fits_link = transfer_s <= RESPONSE_S or size * RESPONSE_S / transfer_s >= self.max_bytes

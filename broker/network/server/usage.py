@@ -20,8 +20,11 @@ OTHER_USERS: Final = "other users"
 SAMPLED_REQUESTS: Final = 500
 NS_PER_REQUEST: Final = 20_000
 NS_PER_BYTE: Final = 1
-"""The estimated CPU time per byte that the socket and TLS use, in nanoseconds. This time is spent outside the handler,
-so it cannot be measured. NS_PER_REQUEST is the fixed part of the estimate."""
+"""The estimated CPU time that the socket and TLS take for each byte, in nanoseconds. `NS_PER_REQUEST` is the
+corresponding estimate for each request.
+
+Both are added to the measured time of a request, which covers only its handler.
+"""
 
 
 class UserCounts:
