@@ -49,6 +49,7 @@ class GeneratedCluster:
         self._kafkas: list[ApacheKafka] = []
         # A real backup is on another machine, and does not compete for the data's disk.
         self._backup = TemporaryDirectory(dir="/dev/shm")
+        self.backup_url = f"file://{self._backup.name}"
 
     @property
     def node_pids(self) -> list[int]:
@@ -81,7 +82,7 @@ class GeneratedCluster:
         """Leaves the nodes running, as Barnabas."""
         self.directory.mkdir(parents=True)
         first, *others = self.nodes
-        backup = ("--backup", f"file://{self._backup.name}") if self.has_backup else ()
+        backup = ("--backup", self.backup_url) if self.has_backup else ()
         first.init("--notify", "true", *backup)
         for node_id, node in enumerate(others, 2):
             node.join(node_id, first)

@@ -7,8 +7,10 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import NamedTuple
 
+from bench.comparison import BARNABAS, KAFKA, compare
 from bench.fleet import figures as fleet
 from bench.fleet.page import DATA as FLEET_DATA
+from bench.fleet.page import by_server
 from bench.generated_rows import GENERATED_ROWS
 from bench.pages import FURTHER_RESULTS, NOT_MEASURED, PERFORMANCE, Section, wrap
 from bench.results import Results, describe_conditions, median_and_spread, server_title, three_digits
@@ -59,9 +61,12 @@ def comparison(results: Results, fleet_results: Results) -> Section:
     for title, unit, row, figure in _HEADLINES:
         stored = fleet_results if row == fleet.STEADY else results
         if row in stored and figure in stored.figures(row, "kafka"):
-            ours, theirs = (stored.median(row, server, figure) for server in ("barnabas", "kafka"))
+            ours, theirs = (stored.median(row, server, figure) for server in (BARNABAS, KAFKA))
+            ratio = compare(by_server(stored.measured(row), figure), KAFKA)
+            if not ratio.is_publishable:
+                continue
             lines.append(
-                f"| {title} | {three_digits(ours)} {unit} | {three_digits(theirs)} {unit} | {ours / theirs:.2f} |"
+                f"| {title} | {three_digits(ours)} {unit} | {three_digits(theirs)} {unit} | {ratio.format()} |"
             )
             conditions.append(stored.conditions(row))
     if not lines:

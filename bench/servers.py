@@ -135,14 +135,22 @@ def is_compiler(thread: Path) -> bool:
     return "CompilerThre" in (thread / "comm").read_text()
 
 
-def compiler_cpu_s(pid: int) -> float:
-    """Returns the part of the CPU time that a JVM's just-in-time compilers used. The JVM needs LASTING_COMPILERS."""
-    nanoseconds = 0
+def find_compilers(pid: int) -> list[Path]:
+    """Returns the threads of a JVM's just-in-time compilers. The JVM needs LASTING_COMPILERS."""
+    found = []
     for thread in threads_of(pid):
         with suppress(FileNotFoundError, ProcessLookupError):
             if is_compiler(thread):
-                nanoseconds += int((thread / "schedstat").read_text().split()[0])
-    return nanoseconds / 1e9
+                found.append(thread)
+    return found
+
+
+def thread_cpu_s(thread: Path) -> float:
+    return int((thread / "schedstat").read_text().split()[0]) / 1e9
+
+
+def compiler_cpu_s(pid: int) -> float:
+    return sum(map(thread_cpu_s, find_compilers(pid)))
 
 
 def resident_megabytes(server: Server) -> float:

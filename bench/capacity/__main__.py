@@ -2,7 +2,8 @@
 
     python -m bench.capacity                                       all rows, beside Apache Kafka
     python -m bench.capacity --write                               the same, and update the published figures
-    python -m bench.capacity --durable                             some rows, while both brokers sync every write
+    python -m bench.capacity --peer kafka previous                 the previous release too, in the same rounds
+    python -m bench.capacity --durable                             some rows, while the brokers sync every write
     python -m bench.capacity --rows lz4 heartbeat --peer ../old    some rows, beside another checkout
     python -m bench.capacity --rows "fetch 1 MB" --peer none --rounds 1 --seconds 30       for a profiler
 
@@ -17,7 +18,7 @@ import signal
 import sys
 import tempfile
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Final
@@ -26,14 +27,17 @@ from bench.capacity import durable
 from bench.capacity.brokers import Broker
 from bench.capacity.floor import compile_floor
 from bench.capacity.measure import Plan, measure
-from bench.capacity.results import BARNABAS, KAFKA, RowResult, progress_line, publish, summary_line
+from bench.capacity.results import RowResult, format_results, progress_line, publish
 from bench.capacity.rows import ROWS, Row
+from bench.comparison import KAFKA
 from bench.fairness import wait_until_idle
+from bench.peers import Checkouts, add_peer_option, prepare_checkouts
 from bench.results import Conditions
-from tests.support.node import ROOT
 
-ROW_OVERHEAD_S: Final = 2.5
+ROW_OVERHEAD_S: Final = 2.0
 """Setting a row up, checking its rounds and removing its topics, on average."""
+SLICE_OVERHEAD: Final = 1.4
+"""The factor by which the last responses of each slice, and the pause after it, lengthen a round."""
 FOLLOWERS_START_S: Final = 25.0
 BASIC_WARM_UP_S: Final = 3.5
 OTHER_WARM_UP_S: Final = 8.0
@@ -41,27 +45,27 @@ OTHER_WARM_UP_S: Final = 8.0
 WARM_UP_MIN_S: Final = 1.5
 
 
-def _parse_arguments(arguments: Sequence[str] | None) -> argparse.Namespace:
+def parse_arguments(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="python -m bench.capacity", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     add = parser.add_argument
     add("--rows", nargs="+", default=[], metavar="TEXT", help="only rows with this name, or else with this text in it")
     add("--list", action="store_true", help="print the names of the rows, and measure nothing")
-    add("--peer", default=KAFKA, help="kafka (the default), none, or the directory of another checkout")
-    add("--durable", action="store_true", help="both brokers sync every write; the rates are compared")
-    add("--rounds", type=int, default=7)
-    add("--seconds", type=float, default=0.3, help="the length of a round")
+    add_peer_option(parser)
+    add("--durable", action="store_true", help="the brokers sync every write; the rates are compared")
+    add("--rounds", type=int, default=6)
+    add("--seconds", type=float, default=0.2, help="of load on each broker in a round")
     add("--warm-up", type=float, default=120, metavar="SECONDS", help="the JVM's longest warm-up for one row")
     add("--minutes", type=float, default=20, help="warm-ups are cut short so that the run ends in this time")
     add("--no-floor", action="store_true", help="do not measure the floors")
     add("--write", action="store_true", help="store the rows, and regenerate the pages that show them")
     add("--directory", type=Path, help="the parent of the brokers' data; by default the temporary directory")
     options = parser.parse_args(arguments)
-    if options.write and options.peer != KAFKA:
-        parser.error("--write needs Apache Kafka as the peer")
-    if options.peer not in (KAFKA, "none") and not Path(options.peer, "broker").is_dir():
-        parser.error(f"--peer: {options.peer} is not a checkout of Barnabas")
+    if options.write and KAFKA not in options.peer:
+        parser.error("--write needs Apache Kafka as a peer")
+    if options.rounds < 1:
+        parser.error("--rounds must be at least 1")
     for text in options.rows:
         if not select_rows([text]):
             parser.error(f"--rows: no row has {text!r} in its name; --list prints the names")
@@ -73,9 +77,13 @@ def select_rows(texts: Sequence[str]) -> list[Row]:
     return [row for row in ROWS if not texts or row.name in texts or any(part in row.name for part in parts)]
 
 
-def _warm_up_max_s(options: argparse.Namespace, remaining: Sequence[Row], seconds_left: float) -> float:
+def _select_rows_of(options: argparse.Namespace) -> list[Row]:
+    return select_rows(options.rows or (durable.ROW_NAMES if options.durable else ()))
+
+
+def _warm_up_max_s(options: argparse.Namespace, brokers: int, remaining: Sequence[Row], seconds_left: float) -> float:
     """Returns the time that the first of the remaining rows may take from the others."""
-    rounds_s = (options.rounds + 0.25) * options.seconds * 2.25
+    rounds_s = (options.rounds + 0.5) * options.seconds * brokers * SLICE_OVERHEAD
     needed_s = len(remaining) * (rounds_s + ROW_OVERHEAD_S)
     needed_s += sum(BASIC_WARM_UP_S if row.is_basic else OTHER_WARM_UP_S for row in remaining[1:])
     if remaining[0].measured_node == 1 and remaining[-1].nodes > 1:
@@ -88,23 +96,14 @@ def _say(text: str) -> None:
     sys.stdout.flush()
 
 
-def main(arguments: Sequence[str] | None = None) -> int:
-    options = _parse_arguments(arguments)
-    rows = select_rows(options.rows or (durable.ROW_NAMES if options.durable else ()))
-    if options.list:
-        _say("\n".join(row.name for row in rows))
-        return 0
+def measure_rows(options: argparse.Namespace, checkouts: Checkouts) -> Iterator[tuple[str, RowResult]]:
+    """Keeps all brokers running, and yields each row as soon as it is measured."""
+    rows = _select_rows_of(options)
     deadline = time.monotonic() + options.minutes * 60
     conditions = Conditions.now(options.rounds, options.seconds)
-    results: dict[str, RowResult] = {}
     with ExitStack() as stack:
         temporary = tempfile.TemporaryDirectory(prefix="barnabas-capacity-", dir=options.directory)
         directory = Path(stack.enter_context(temporary))
-        checkouts: dict[str, Path | None] = {BARNABAS: ROOT}
-        if options.peer == KAFKA:
-            checkouts[KAFKA] = None
-        elif options.peer != "none":
-            checkouts["peer"] = Path(options.peer).resolve()
         brokers = [Broker(name, directory / name, each, is_durable=options.durable) for name, each in checkouts.items()]
         for broker in brokers:
             stack.callback(broker.close)
@@ -116,14 +115,24 @@ def main(arguments: Sequence[str] | None = None) -> int:
         for index, row in enumerate(rows):
             if options.write:
                 wait_until_idle()
-            warm_up_max_s = _warm_up_max_s(options, rows[index:], deadline - time.monotonic())
+            warm_up_max_s = _warm_up_max_s(options, len(brokers), rows[index:], deadline - time.monotonic())
             series = measure(row, brokers, Plan(options.rounds, options.seconds, warm_up_max_s, floor_program))
-            results[row.name] = RowResult(conditions, round(os.getloadavg()[0], 1), series)
-            _say(progress_line(row.name, results[row.name]))
-            if options.write:
-                (durable.publish if options.durable else publish)(results)
-    if len(brokers) > 1:
-        _say((durable.summary_line if options.durable else summary_line)(results))
+            result = RowResult(conditions, round(os.getloadavg()[0], 1), series)
+            _say(progress_line(row.name, result))
+            yield row.name, result
+
+
+def main(arguments: Sequence[str] | None = None) -> int:
+    options = parse_arguments(arguments)
+    if options.list:
+        _say("\n".join(row.name for row in _select_rows_of(options)))
+        return 0
+    results: dict[str, RowResult] = {}
+    for name, result in measure_rows(options, prepare_checkouts(options.peer)):
+        results[name] = result
+        if options.write:
+            (durable.publish if options.durable else publish)(results)
+    _say("\n" + format_results(results, as_rates=options.durable))
     return 0
 
 

@@ -6,6 +6,7 @@ import os
 import ssl
 from collections.abc import Mapping, Sequence, Set
 from contextlib import suppress
+from functools import cached_property
 from pathlib import Path
 from typing import Final
 
@@ -13,9 +14,10 @@ from bench.servers import (
     LASTING_COMPILERS,
     UNSYNCED_TRANSACTIONS,
     answers,
-    compiler_cpu_s,
     cpu_clock_s,
+    find_compilers,
     is_compiler,
+    thread_cpu_s,
     threads_of,
 )
 from tests.support.apache_kafka import LOGS_ERRORS, MEASURED
@@ -24,6 +26,7 @@ from tests.support.kafka_peer import QUICK, kafka_libs, logger_jar
 from tests.support.key_stores import key_store, properties_of
 from tests.support.launcher import BARNABAS, ServerProcess
 from tests.support.ports import free_ports
+from tests.support.waiting import wait_until
 
 PROPERTIES: Final = {
     "controller.listener.names": "CONTROLLER",
@@ -47,6 +50,7 @@ PROPERTIES: Final = {
     "log.initial.task.delay.ms": "1000",
     "log.segment.delete.delay.ms": "1000",
 }
+MANY_LOGS: Final = 100
 
 
 class Process(ServerProcess):
@@ -58,10 +62,15 @@ class Process(ServerProcess):
                 os.sched_setaffinity(int(thread.name), compiler_cores if is_compiler(thread) else cores)
 
     def cpu_s(self) -> float:
-        return cpu_clock_s(self.pid)
+        """Includes all threads but a JVM's compilers."""
+        return cpu_clock_s(self.pid) - self.compiler_cpu_s()
 
     def compiler_cpu_s(self) -> float:
-        return compiler_cpu_s(self.pid)
+        return sum(map(thread_cpu_s, self._compilers))
+
+    @cached_property
+    def _compilers(self) -> list[Path]:
+        return find_compilers(self.pid)
 
 
 class _Node(Process):
@@ -153,6 +162,21 @@ class Broker:
     def wait_until_ready(self) -> None:
         for node in self.nodes:
             node.await_ready()
+
+    def clear_deleted_logs(self) -> None:
+        """Keeps the removal of one row's files out of the CPU time of the next row.
+
+        Barnabas removes files only every five seconds. So this empties them, and waits only if there are many.
+        """
+
+        def find_logs() -> list[Path]:
+            return [log for node in self.nodes for log in node.data.glob("*-delete")]
+
+        for log in find_logs():
+            with suppress(FileNotFoundError):
+                for segment in log.glob("*.log"):
+                    os.truncate(segment, 0)
+        wait_until(lambda: len(find_logs()) < MANY_LOGS, "the deleted logs are removed")
 
     def close(self) -> None:
         for node in self.nodes:

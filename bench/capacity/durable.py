@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from pathlib import Path
-from statistics import geometric_mean
 from typing import Final
 
-from bench.capacity.results import BARNABAS, KAFKA, Results, kafka_title, store, warmed_up
+from bench.capacity.results import Results, describe_earlier_method, format_mean, kafka_title, store, warmed_up
+from bench.comparison import BARNABAS, KAFKA, compare
 from bench.pages import FURTHER_RESULTS, ROOT, Section, wrap
 from bench.results import describe_conditions, median_and_spread
 
@@ -22,21 +22,19 @@ ROW_NAMES: Final = (
 )
 
 
-def summary_line(results: Results) -> str:
-    ratios = [result.rate_ratio for result in warmed_up(results).values()]
-    mean = f"{geometric_mean(ratios):.2f}" if ratios else "unknown"
-    return f"The geometric mean of the ratios of the rates is {mean} for the {len(ratios)} warmed-up rows."
-
-
 def section(results: Results) -> Section:
     lines = [f"| request | Barnabas | {kafka_title(results)} | ratio |", "|---|---:|---:|---:|"]
+    comparisons = []
     for name, result in warmed_up(results).items():
-        ours, theirs = (median_and_spread(result.series[each].per_second) for each in (BARNABAS, KAFKA))
-        lines.append(f"| {name} | {ours} | {theirs} | {result.rate_ratio:.2f} |")
-    conditions = describe_conditions([result.conditions for result in results.values()])
-    return Section(
-        FURTHER_RESULTS, "durable", "\n".join(lines) + "\n\n" + wrap(f"{summary_line(results)} {conditions}")
+        ours, theirs = (median_and_spread(result.per_second[each]) for each in (BARNABAS, KAFKA))
+        comparisons.append(compare(result.per_second, KAFKA))
+        lines.append(f"| {name} | {ours} | {theirs} | {comparisons[-1].format()} |")
+    note = (
+        f"The geometric mean of the ratios of the rates is {format_mean(comparisons)} for the {len(comparisons)} "
+        f"warmed-up rows. {describe_conditions([result.conditions for result in results.values()])}"
+        f"{describe_earlier_method(results.values())}"
     )
+    return Section(FURTHER_RESULTS, "durable", "\n".join(lines) + "\n\n" + wrap(note))
 
 
 def publish(measured: Results) -> None:

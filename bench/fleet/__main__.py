@@ -2,16 +2,15 @@
 
     python -m bench.fleet                          all scenarios
     python -m bench.fleet storm restarts --write   two of them, and update the pages
-    python -m bench.fleet steady --peer ../old/.venv/bin/barnabas
+    python -m bench.fleet steady --peer ../old    beside another checkout
 
 With `--write`, each scenario waits for an idle machine, and is stored in bench/fleet.json as soon as it is measured.
-A scenario in which a server fell behind is not stored, and the exit code is 1.
+A scenario is not stored, and the exit code is 1, if a server fell behind or the control's CPU time was too noisy.
 """
 
 from __future__ import annotations
 
 import argparse
-import os
 import signal
 import sys
 import tempfile
@@ -19,10 +18,12 @@ import time
 from pathlib import Path
 
 from bench import headline
+from bench.comparison import KAFKA, SPREAD_MAX, compare, format_percent, format_report
 from bench.fairness import wait_until_idle
 from bench.fleet import figures, page
 from bench.fleet.load import NotMeasuredError, build_clients
-from bench.fleet.scenarios import SCENARIOS, Columns, Plan, say, select_publishable
+from bench.fleet.scenarios import SCENARIOS, Columns, Plan, by_figure, say, select_publishable
+from bench.peers import add_peer_option, prepare_checkouts
 from bench.results import Conditions, Results
 
 
@@ -30,16 +31,6 @@ def _positive(text: str) -> float:
     if not float(text) > 0:
         raise argparse.ArgumentTypeError(f"{text} is not above 0")
     return float(text)
-
-
-def _program(text: str) -> str:
-    if not (os.path.isfile(text) and os.access(text, os.X_OK)):
-        raise argparse.ArgumentTypeError(f"{text} is not the path of a program")
-    return os.path.abspath(text)
-
-
-def _peer(text: str) -> str:
-    return text if text in ("kafka", "none") else _program(text)
 
 
 def parse_options(arguments: list[str] | None) -> argparse.Namespace:
@@ -51,8 +42,7 @@ def parse_options(arguments: list[str] | None) -> argparse.Namespace:
     )
     add = parser.add_argument
     add("scenarios", nargs="*", metavar="SCENARIO", help="by default all")
-    add("--peer", type=_peer, default=Plan.peer, help="of `steady`: kafka (default), none, or another `barnabas`")
-    add("--program", type=_program, metavar="PATH", help="measure this `barnabas` instead of the checkout's")
+    add_peer_option(parser)
     add("--rounds", type=int, default=Plan.rounds)
     add("--traffic", type=_positive, metavar="F", help="the share of the full traffic in `steady` and `partitions`")
     add("--scale", type=_positive, default=Plan.scale, metavar="F", help="multiplies topics, clients and traffic")
@@ -65,24 +55,31 @@ def parse_options(arguments: list[str] | None) -> argparse.Namespace:
         parser.error(f"there is no scenario {unknown[0]}; choose from {', '.join(SCENARIOS)}")
     if options.rounds < 1:
         parser.error("--rounds must be at least 1")
-    if options.write and (options.program or options.peer != "kafka" or options.scale != 1):
+    if options.write and (KAFKA not in options.peer or options.scale != 1):
         parser.error("--write needs this checkout beside Apache Kafka, at the full scale")
     return options
 
 
-def by_figure(columns: Columns) -> dict[str, dict[str, list[float]]]:
-    return {
-        title: {name: [float(f"{each.figures[name]:.4g}") for each in rounds] for name in rounds[0].figures}
-        for title, rounds in columns.items()
-    }
-
-
 def publish(scenario: str, conditions: Conditions, columns: Columns) -> None:
+    if scenario == figures.STEADY:
+        cpu = compare(page.by_server(by_figure(columns), figures.CPU), KAFKA)
+        if not cpu.is_publishable:
+            raise NotMeasuredError(
+                f"the control's spread of CPU time is {format_percent(cpu.spread)}, and may be at most "
+                f"{format_percent(SPREAD_MAX)}; raise --rounds"
+            )
     results = Results(page.DATA)
     results.put(scenario, conditions, by_figure(columns))
     results.save()
     for section in *page.sections(results), headline.comparison(Results(), results):
         section.write()
+
+
+def _format_columns(scenario: str, columns: Columns) -> str:
+    measured = by_figure(columns)
+    if scenario == figures.STEADY and len(columns) > 1:
+        return f"{page.table(measured)}\n\n{format_report(page.list_costs(measured))}"
+    return page.table(measured)
 
 
 def main(arguments: list[str] | None = None) -> int:
@@ -92,8 +89,7 @@ def main(arguments: list[str] | None = None) -> int:
         plan = Plan(
             directory=Path(name).resolve(),
             clients=build_clients(Path(name).resolve()),
-            program=[options.program] if options.program else Plan.program,
-            peer=options.peer,
+            checkouts=prepare_checkouts(options.peer),
             rounds=options.rounds,
             warm_up_max_s=options.warm_up,
             scale=options.scale,
@@ -106,15 +102,14 @@ def main(arguments: list[str] | None = None) -> int:
             conditions, began_s = Conditions.now(plan.rounds, plan.scale), time.monotonic()
             try:
                 columns = select_publishable(scenario, SCENARIOS[scenario](plan))
+                shown = _format_columns(scenario, columns)
+                sys.stdout.write(f"\n{scenario} took {time.monotonic() - began_s:.0f} s:\n\n{shown}\n")
+                sys.stdout.flush()
+                if options.write:
+                    publish(scenario, conditions, columns)
             except NotMeasuredError as error:
                 say(f"{scenario} has no result: {error}")
                 code = 1
-                continue
-            shown = page.table(by_figure(columns), has_ratio=scenario == figures.STEADY and len(columns) == 2)
-            sys.stdout.write(f"\n{scenario} took {time.monotonic() - began_s:.0f} s:\n\n{shown}\n")
-            sys.stdout.flush()
-            if options.write:
-                publish(scenario, conditions, columns)
     return code
 
 

@@ -13,6 +13,7 @@ CORE: Final = "core"
 WITH_BACKUP: Final = "with a backup"
 WITHOUT_BACKUP: Final = "without"
 
+SERVERS: Final = "servers at the same time"
 PARTITION_COUNT: Final = "partitions"
 CONNECTIONS: Final = "connections"
 REQUESTS: Final = "requests"
@@ -32,6 +33,9 @@ END_TO_END_P50: Final = "end to end, p50"
 END_TO_END_P99: Final = "end to end, p99"
 COMMIT_P50: Final = "commit, p50"
 COMMIT_P99: Final = "commit, p99"
+TAILS: Final = (WRITE_P99, END_TO_END_P99, COMMIT_P99)
+COSTS: Final = (CPU, MEMORY, WRITE_P50, WRITE_P99, END_TO_END_P50, END_TO_END_P99, COMMIT_P50, COMMIT_P99)
+"""The figures by which servers under the same load are compared."""
 
 NEW_CONNECTIONS: Final = "new connections"
 STORM_TIME: Final = "until every new producer has written"

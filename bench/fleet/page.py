@@ -7,6 +7,7 @@ from pathlib import Path
 from statistics import median
 from typing import Final
 
+from bench.comparison import BARNABAS, CONTROL, KAFKA, ByServer, compare, format_percent
 from bench.fleet import figures
 from bench.fleet.scenarios import SCENARIOS, STEPS
 from bench.pages import NOT_MEASURED, PERFORMANCE, ROOT, Section, wrap
@@ -20,17 +21,6 @@ PLANNED_SHARE: Final = 2 / 3
 _LOAD: Final = (figures.PARTITION_COUNT, figures.CONNECTIONS, figures.REQUESTS, figures.WRITTEN, figures.READ)
 _TAILS: Final = (figures.WRITE_P99, figures.COMMIT_P99)
 _SHOWN: Final = {
-    figures.STEADY: (
-        *_LOAD,
-        figures.CPU,
-        figures.MEMORY,
-        figures.WRITE_P50,
-        figures.WRITE_P99,
-        figures.END_TO_END_P50,
-        figures.END_TO_END_P99,
-        figures.COMMIT_P50,
-        figures.COMMIT_P99,
-    ),
     figures.PARTITIONS: (
         *_LOAD,
         figures.CPU,
@@ -49,7 +39,13 @@ _SHOWN: Final = {
         *_TAILS,
     ),
 }
-"""The other scenarios show all their figures."""
+"""`steady` has a table of its own, and the other scenarios show all their figures."""
+_EARLIER_METHODS: Final = {
+    figures.STEADY: "That run had half of the full load and no control. Its servers ran one after the other, so its "
+    "ratios include the drift of the machine's speed.",
+    figures.PARTITIONS: "In that run, the two nodes ran one after the other.",
+}
+"""For stored figures from before the servers ran at the same time."""
 
 
 def sections(results: Results) -> list[Section]:
@@ -60,18 +56,23 @@ def sections(results: Results) -> list[Section]:
     return [*found, Section(LIMITS, "sizing", _describe_sizing(results))]
 
 
-def table(columns: Mapping[str, Rounds], shown: Sequence[str] = (), *, has_ratio: bool = False) -> str:
-    """The ratio is the first column over the second."""
-    titles = [*columns, "ratio"] if has_ratio else list(columns)
-    lines = [f"| | unit | {' | '.join(titles)} |", f"|---|---|{'---:|' * len(titles)}"]
+def by_server(columns: Mapping[str, Rounds], figure: str) -> ByServer:
+    return {server: rounds[figure] for server, rounds in columns.items()}
+
+
+def list_costs(columns: Mapping[str, Rounds]) -> dict[str, ByServer]:
+    return {f"{name}, {figures.UNITS[name]}": by_server(columns, name) for name in figures.COSTS}
+
+
+def table(columns: Mapping[str, Rounds], shown: Sequence[str] = ()) -> str:
+    lines = [f"| | unit | {' | '.join(columns)} |", f"|---|---|{'---:|' * len(columns)}"]
     for name in shown or next(iter(columns.values())):
-        values = [rounds[name] for rounds in columns.values()]
-        cells = [_format_cell(name, each) for each in values]
-        if has_ratio:
-            ours, theirs = map(median, values)
-            cells.append(f"{ours / theirs:.2f}" if theirs and name not in _LOAD else "")
-        lines.append(f"| {name} | {figures.UNITS.get(name, '')} | {' | '.join(cells)} |")
+        lines.append(_format_line(name, [_format_cell(name, rounds[name]) for rounds in columns.values()]))
     return "\n".join(lines)
+
+
+def _format_line(name: str, cells: Sequence[str]) -> str:
+    return f"| {name} | {figures.UNITS.get(name, '')} | {' | '.join(cells)} |"
 
 
 def _format_cell(name: str, values: Sequence[float]) -> str:
@@ -81,15 +82,40 @@ def _format_cell(name: str, values: Sequence[float]) -> str:
 
 
 def _describe_scenario(results: Results, scenario: str) -> str:
-    conditions = results.conditions(scenario)
-    titles = {server: server_title(server, [{"kafka": conditions.kafka}]) for server in ("barnabas", "kafka")}
-    columns = {titles.get(name, name): rounds for name, rounds in results.measured(scenario).items()}
-    parts = [table(columns, _SHOWN.get(scenario, ()), has_ratio=scenario == figures.STEADY)]
+    conditions, columns = results.conditions(scenario), results.measured(scenario)
+    if scenario == figures.STEADY:
+        parts = _describe_steady(columns, server_title(KAFKA, [{"kafka": conditions.kafka}]))
+    else:
+        titled = {"Barnabas" if name == BARNABAS else name: rounds for name, rounds in columns.items()}
+        parts = [table(titled, _SHOWN.get(scenario, ()))]
     if scenario == figures.CORE:
         parts.append(wrap(_describe_steps(results)))
     elif scenario == figures.PARTITIONS:
         parts.append(_describe_backup(results))
-    return "\n\n".join((*parts, wrap(describe_conditions([conditions]))))
+    note = describe_conditions([conditions])
+    if scenario in _EARLIER_METHODS and figures.SERVERS not in next(iter(columns.values())):
+        note += f" {_EARLIER_METHODS[scenario]}"
+    return "\n\n".join((*parts, wrap(note)))
+
+
+def _describe_steady(columns: Mapping[str, Rounds], kafka_title: str) -> list[str]:
+    lines = [f"| | unit | Barnabas | {kafka_title} | ratio |", "|---|---|---:|---:|---:|"]
+    noisy = []
+    for name in (*_LOAD, *figures.COSTS):
+        cells = [_format_cell(name, columns[server][name]) for server in (BARNABAS, KAFKA)]
+        comparison = None if name in _LOAD else compare(by_server(columns, name), KAFKA)
+        if comparison is not None and not comparison.is_publishable:
+            noisy.append(name)
+            if name in figures.TAILS:
+                continue
+        lines.append(_format_line(name, [*cells, "" if comparison is None else comparison.format()]))
+    if CONTROL not in columns:
+        return ["\n".join(lines)]
+    spread = format_percent(compare(by_server(columns, figures.CPU), KAFKA).spread)
+    note = f"{len(columns)} servers ran at the same time. The control's spread was {spread} for the CPU time."
+    if noisy:
+        note += f" These figures were too noisy to compare: {'; '.join(noisy)}."
+    return ["\n".join(lines), wrap(note)]
 
 
 def _describe_backup(results: Results) -> str:

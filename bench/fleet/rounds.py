@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from statistics import median
 from typing import Final, NamedTuple
@@ -16,7 +16,7 @@ from bench.fairness import COMPILER_SHARE_MAX, ROUNDS_COMPARED_MIN, has_stopped_
 from bench.fleet import figures
 from bench.fleet.cluster import FleetCluster
 from bench.fleet.load import Fleet, Load, Report
-from bench.servers import compiler_cpu_s, cpu_clock_s, proportional_megabytes, tree_cpu_s
+from bench.servers import compiler_cpu_s, cpu_clock_s, proportional_megabytes, thread_cpu_s, tree_cpu_s
 
 LATENCY_MAX_MS: Final = 1000
 BACKUP_AGE_MAX_S: Final = 15
@@ -25,6 +25,13 @@ DONE_SHARE_MIN: Final = 0.9
 """The rest may be on its way when a round ends."""
 _FAILURES: Final = ("failed writes", "failed commits", "failed connections", "failed lag queries", "assignments")
 _TIMED: Final = ("write", "probe", "bulk write", "read", "bulk read", "OffsetCommit")
+
+
+class Target(NamedTuple):
+    """A server with its own clients."""
+
+    cluster: FleetCluster
+    fleet: Fleet
 
 
 class Round(NamedTuple):
@@ -67,19 +74,28 @@ def is_warm(rounds: Sequence[Round]) -> bool:
     )
 
 
-def measure_round(cluster: FleetCluster, fleet: Fleet, seconds: float) -> Round:
-    fleet.reset()
-    before_s = _read_cpu_s(cluster, fleet)
+def measure_round(targets: Mapping[str, Target], seconds: float) -> dict[str, Round]:
+    """Measures all servers in the same seconds. Their memory and backups are read afterwards, which takes CPU time."""
+    before = {name: (each.fleet.reset(), _read_cpu_s(*each)) for name, each in targets.items()}
     time.sleep(seconds)
-    report = fleet.reset()
-    after_s = _read_cpu_s(cluster, fleet)
+    after = {name: (each.fleet.reset(), _read_cpu_s(*each)) for name, each in targets.items()}
+    rounds = {}
+    for name, (report, after_s) in after.items():
+        cpu_s = {figure: max(0, after_s[figure] - before_s) for figure, before_s in before[name][1].items()}
+        rounds[name] = _summarize(targets[name], len(targets), report, cpu_s)
+    return rounds
+
+
+def _summarize(target: Target, servers: int, report: Report, cpu_s: Mapping[str, float]) -> Round:
+    cluster, fleet = target
     measured = {
+        figures.SERVERS: servers,
         figures.PARTITION_COUNT: fleet.load.topics * fleet.load.topic_partitions,
         figures.CONNECTIONS: report.connections,
         figures.REQUESTS: report.counts["requests"] / report.seconds,
         figures.WRITTEN: report.counts["bytes in"] / report.seconds / 1e6,
         figures.READ: report.counts["bytes out"] / report.seconds / 1e6,
-        **{name: 100 * max(0, after_s[name] - before_s[name]) / report.seconds for name in after_s},
+        **{name: 100 * each / report.seconds for name, each in cpu_s.items()},
         figures.MEMORY: proportional_megabytes(cluster),
         figures.WRITE_P50: report.latencies["probe"].p50_ms,
         figures.WRITE_P99: report.latencies["probe"].p99_ms,
@@ -100,13 +116,9 @@ def _read_cpu_s(cluster: FleetCluster, fleet: Fleet) -> dict[str, float]:
     return {
         figures.CPU: with_children_s + watchers_s - compilers_s,
         figures.NODE_CPU: nodes_s - compilers_s,
-        figures.LOOP_CPU: sum(map(_read_main_thread_cpu_s, nodes)),
+        figures.LOOP_CPU: sum(thread_cpu_s(Path(f"/proc/{pid}/task/{pid}")) for pid in nodes),
         figures.CHILD_CPU: with_children_s - nodes_s,
         figures.WATCHER_CPU: watchers_s,
         figures.COMPILER_CPU: compilers_s,
         figures.CLIENT_CPU: cpu_clock_s(fleet.pid),
     }
-
-
-def _read_main_thread_cpu_s(pid: int) -> float:
-    return int(Path(f"/proc/{pid}/task/{pid}/schedstat").read_text().split()[0]) / 1e9

@@ -15,9 +15,9 @@ from bench.capacity.__main__ import select_rows
 from bench.capacity.brokers import Broker
 from bench.capacity.floor import compile_floor
 from bench.capacity.load import ResponseError
-from bench.capacity.measure import FLOOR, Plan, Round, Series, is_stable, measure
+from bench.capacity.measure import FLOOR, Plan, Round, Series, is_stable, measure, run_round, wait_until_quiet
 from bench.capacity.rows import ROWS
-from bench.capacity.workload import Client
+from bench.capacity.workload import Client, Workload
 from bench.distance import page as distance_page
 from bench.fleet import page as fleet_page
 from bench.generated_rows import GENERATED_ROWS
@@ -92,6 +92,29 @@ def test_a_jvm_is_stable_once_it_neither_compiles_nor_improves(cpu_us, compiler_
     assert is_stable([Round(each, 1000, compiler_share) for each in cpu_us]) is expected
 
 
+def test_brokers_get_the_same_time_in_interleaved_slices_however_long_their_requests_take():
+    order, checked = [], {}
+
+    def target(name, slice_s):
+        def run_slice(_, totals):
+            order.append(name)
+            totals.operations += 100
+            totals.elapsed_s += slice_s
+            totals.cpu_s += slice_s / 2
+
+        workload = Workload([], requests_each=2, after_round=lambda count: checked.update({name: count}))
+        return SimpleNamespace(name=name, workload=workload, run_slice=run_slice)
+
+    rounds = run_round([target("a", 1), target("b", 3)], 5.5)
+    assert "".join(order) == "abaaabaa" and checked == {"a": 600, "b": 200}
+    assert rounds["a"] == Round(2500, 200, 0) and rounds["b"].cpu_us == pytest.approx(7500)
+
+
+def test_background_work_after_a_slice_counts_until_the_broker_is_quiet():
+    readings = iter([1, 1.004, 1.009, 1.0091, 2])
+    assert wait_until_quiet(SimpleNamespace(cpu_s=lambda: next(readings))) == 1.0091
+
+
 def test_a_whole_name_selects_one_row():
     assert [row.name for row in select_rows(["produce 16 KB", "lz4"])] == [
         "produce 16 KB",
@@ -116,6 +139,29 @@ def test_publishing_averages_warmed_up_rows_and_names_those_where_kafka_is_faste
     assert "with Python 3.11, Barnabas takes 0.49 times the CPU time" in page and "(geometric mean of 2 kinds" in page
     assert "| SCRAM login | 2.00 |" in page
     assert "| fetch 16 KB |" not in (tmp_path / results.PAGE).read_text()
+
+
+def capacity_pages(**controls):
+    """Barnabas takes 100 µs and Kafka 50 in each row, and the control the given time."""
+    conditions = Conditions("2026-01-01 00:00", "abc", 2, 0.2, "3.11", "4.4.0", 2, 0.1)
+    rows = {}
+    for name, control in zip(("fetch 16 KB", "fetch 1 MB"), controls.values(), strict=True):
+        cpu_us = {"barnabas": 100, "control": control, "kafka": 50, "previous": 7}
+        rows[name] = results.RowResult(conditions, 2.0, {key: Series([us] * 2, [1] * 2) for key, us in cpu_us.items()})
+    return {section.name: " ".join(section.text.split()) for section in results.sections(rows)}
+
+
+def test_a_noisy_capacity_row_has_no_ratio_but_counts_in_the_mean():
+    pages = capacity_pages(small=100, large=94)
+    assert "takes 2.00 ± 0.07 times" in pages["capacity"] and "mean of 2 kinds" in pages["capacity"]
+    assert "| fetch | 1 | 2.00 ± 0.01 |" in pages["capacity"]
+    assert "| fetch 1 MB |" not in pages["slower"] and "may be slower too: fetch 1 MB." in pages["slower"]
+    assert "| fetch 1 MB | 100 (100–100) | 50 (50–50) | – | 6.4 % |" in pages["rows"]
+    assert "had no control" not in pages["rows"]
+
+
+def test_a_mean_whose_control_fails_is_not_published():
+    assert not [text for text in capacity_pages(small=94, large=94).values() if "2.0" in text.replace("| 2.0 |", "")]
 
 
 def test_the_readme_compares_the_figures_that_are_measured(tmp_path):

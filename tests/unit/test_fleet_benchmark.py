@@ -10,16 +10,17 @@ import pytest
 
 from bench import headline, starts
 from bench.fleet import figures, page, scenarios
-from bench.fleet.__main__ import by_figure, parse_options
+from bench.fleet.__main__ import parse_options, publish
 from bench.fleet.load import Load, NotMeasuredError, Report
-from bench.fleet.rounds import Round, find_shortfalls, is_warm
-from bench.fleet.scenarios import Plan, select_publishable
-from bench.pages import NOT_MEASURED, ROOT
+from bench.fleet.rounds import Round, Target, find_shortfalls, is_warm
+from bench.fleet.scenarios import Plan, by_figure, select_publishable
+from bench.pages import NOT_MEASURED, ROOT, Section
 from bench.results import Conditions, Results
 
 CONDITIONS = Conditions("2026-01-01 00:00", "abc", 3, 1, "3.11", "4.4.0", 2, 0.1)
 KEPT_UP = {"bytes in": 50e6, "read due": 3000, "read done": 2990, "bulk read due": 150_000, "bulk read done": 149_700}
 BEHIND = Round({}, ["1 failed writes"])
+WITHOUT_BACKUP = Target(SimpleNamespace(has_backup=False), None)
 
 
 def report_with(counts, latencies):
@@ -80,9 +81,9 @@ def test_one_round_in_which_either_server_fell_behind_spoils_the_comparison(serv
 
 def test_the_steps_end_with_the_first_round_that_is_not_sustained(monkeypatch, tmp_path):
     rounds = iter([*[round_with()] * 4, round_with()._replace(shortfalls=["1 failed writes"])])
-    monkeypatch.setattr(scenarios, "_running", lambda *_: nullcontext((SimpleNamespace(name="", is_kafka=False), None)))
-    monkeypatch.setattr(scenarios, "measure_round", lambda *_: next(rounds))
-    columns = scenarios.core(Plan(tmp_path, tmp_path))
+    monkeypatch.setattr(scenarios, "_running", lambda *_: nullcontext({"barnabas": WITHOUT_BACKUP}))
+    monkeypatch.setattr(scenarios, "measure_round", lambda *_: {"barnabas": next(rounds)})
+    columns = scenarios.core(Plan(tmp_path, tmp_path, round_s=0))
     assert {name: len(each) for name, each in columns.items()} == {"step 1": 3, "step 2": 2}
     assert list(select_publishable(figures.CORE, columns)) == ["step 1"]
     with pytest.raises(NotMeasuredError):
@@ -116,6 +117,37 @@ def test_a_scenario_is_published_without_the_others(stored, tmp_path):
         assert section.text in section.applied(tmp_path)
 
 
+def columns_with_control(**of_control):
+    values = {"barnabas": {"cpu": 30, "write_p99": 10}, "kafka": {"cpu": 50, "write_p99": 40}}
+    values["control"] = values["barnabas"] | of_control
+    return {server: [round_with(servers=3, **each)] * 3 for server, each in values.items()}
+
+
+def test_a_figure_whose_control_fails_gets_no_ratio_and_such_a_p99_no_line(stored):
+    stored.put(figures.STEADY, CONDITIONS, by_figure(columns_with_control(cpu=31, write_p99=12, write_p50=2)))
+    steady, readme = texts_of(stored)["fleet, steady"], headline.comparison(Results(), stored).text
+    assert "| 30 (30–30) | 50 (50–50) | 0.60 ± 0.02 |" in steady and "| 50 % of a core | 0.60 ± 0.02 |" in readme
+    assert "| write, p50 | ms | 1 (1–1) | 1 (1–1) | – |" in steady
+    assert "| write, p99 |" not in steady and "p99 of a write" not in readme
+    assert "| commit, p99 |" in steady and "p99 of a commit" in readme
+    assert "too noisy to compare: write, p50; write, p99." in steady and "one after the other" not in steady
+
+
+def test_figures_of_the_earlier_method_say_so(stored):
+    stored.put(figures.STEADY, CONDITIONS, by_figure({"barnabas": [round_with()], "kafka": [round_with()]}))
+    assert "one after the other" in texts_of(stored)["fleet, steady"]
+
+
+def test_a_run_whose_control_of_cpu_time_fails_is_not_stored(monkeypatch, tmp_path):
+    monkeypatch.setattr(page, "DATA", tmp_path / "fleet.json")
+    monkeypatch.setattr(Section, "write", lambda _: None)
+    with pytest.raises(NotMeasuredError, match=r"spread of CPU time is 6\.2 %"):
+        publish(figures.STEADY, CONDITIONS, columns_with_control(cpu=32))
+    assert not page.DATA.exists()
+    publish(figures.STEADY, CONDITIONS, columns_with_control(cpu=31))
+    assert figures.STEADY in Results(page.DATA)
+
+
 def test_the_sizing_rule_follows_the_largest_step_within_one_core(stored):
     steps = {
         f"step {number}": [round_with(cpu=cpu, partition_count=2000, connections=connections, written=mb, read=3 * mb)]
@@ -140,7 +172,7 @@ def test_the_cost_of_the_backup_is_a_difference(stored, with_backup, expected):
     [
         ("--write --scale 0.1", "--write needs"),
         ("--write --peer none", "--write needs"),
-        ("--peer /no/such/barnabas", "not the path of a program"),
+        ("--peer /no/such/barnabas", "not a checkout of Barnabas"),
         ("stormy", "no scenario stormy"),
     ],
 )

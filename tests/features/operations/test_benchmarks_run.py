@@ -1,4 +1,4 @@
-"""The benchmarks of many clients and of first starts run, at a tiny size. No test needs a server to keep up."""
+"""The benchmarks of many clients, first starts and releases run, at a tiny size. No test needs a server to keep up."""
 
 import shutil
 import sys
@@ -7,9 +7,10 @@ import pytest
 
 from bench import starts
 from bench.fleet import figures, page, scenarios
-from bench.fleet.__main__ import by_figure
 from bench.fleet.load import build_clients
-from bench.fleet.scenarios import SCENARIOS, Plan
+from bench.fleet.scenarios import SCENARIOS, Plan, by_figure
+from bench.peers import prepare_checkouts
+from bench.release.parts import PARTS, Run
 from bench.results import Conditions, Results
 from tests.support.needs import needs_linux, needs_tool
 
@@ -35,7 +36,7 @@ def clients(tmp_path_factory):
 )
 def test_a_scenario_yields_a_table(clients, tmp_path, monkeypatch, scenario, positive):
     monkeypatch.setattr(scenarios, "STEPS", scenarios.STEPS[:2])
-    plan = Plan(tmp_path, clients, peer="none", rounds=1, round_s=2, settle_s=0, scale=0.01)
+    plan = Plan(tmp_path, clients, prepare_checkouts(["control"]), rounds=1, round_s=2, settle_s=0, scale=0.01)
     measured = by_figure(SCENARIOS[scenario](plan))
     for name, column in measured.items():
         assert all(column[figure][0] > 0 for figure in (figures.CONNECTIONS, *positive)), (name, column)
@@ -45,6 +46,16 @@ def test_a_scenario_yields_a_table(clients, tmp_path, monkeypatch, scenario, pos
     stored.put(scenario, Conditions.now(1, plan.scale), measured)
     [text] = (each.text for each in page.sections(stored) if each.name == f"fleet, {scenario}")
     assert "| connections |" in text
+
+
+@pytest.mark.parametrize("part", ["start", "commands", "capacity"])
+def test_a_part_of_the_comparison_measures_both_releases_and_the_control(tmp_path, part):
+    needs_linux("the benchmark reads /proc")
+    rows = PARTS[part](Run(tmp_path, prepare_checkouts(["previous"]), 1, 0.01, ["commit 1 offset"]))
+    assert rows
+    for name, rounds in rows.items():
+        assert list(rounds) == ["barnabas", "control", "previous"], name
+        assert all(len(values) == 1 and values[0] > 0 for values in rounds.values()), (name, rounds)
 
 
 def test_good_starts_leave_nothing_behind(tmp_path):

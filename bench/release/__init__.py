@@ -1,0 +1,1 @@
+"""Compares this checkout with the previous release: `python -m bench.release --help`."""
