@@ -109,9 +109,10 @@ def entries(wanted: AclSpec, permission: Permission, host: str) -> dict[Pattern,
 
 
 def _is_for_others(word: str, pattern: Pattern, wanted: AclSpec) -> bool:
-    """Whether the role `word` (`produce` or `consume`) does not apply to this resource, because another role does.
+    """Whether to skip the role `word` (`produce` or `consume`) for one resource of an ACL command with several roles.
 
-    For example, in `produce,consume topic orders group readers`, only `consume` applies to the group.
+    For example, take `produce,consume topic orders group readers`. `produce` is meant for the topic, so it is skipped
+    for the group.
     """
     return (
         word in ROLES
@@ -138,9 +139,10 @@ def _operations(word: str, pattern: Pattern) -> Sequence[Operation]:
 
 
 def matches_spec(wanted: AclSpec, pattern: Pattern, entry: Entry, *, with_wider: bool) -> bool:
-    """Whether an ACL matches a parsed ACL description. Parts that the description omits match anything.
+    """Whether an existing ACL (`pattern` and `entry`) matches the user's filter `wanted`.
 
-    With `with_wider`, a wildcard or prefix ACL also matches if it covers a resource in the description.
+    Parts that the filter omits match anything. With `with_wider`, a filter for the topic `orders` also matches ACLs on
+    the wildcard `*` and on the prefix `ord`.
     """
     if wanted.principal not in (None, entry.principal):
         return False

@@ -31,7 +31,10 @@ class BackupStatus(NamedTuple):
     point: int | None
     point_ms: int | None
     current_ms: int | None
-    """The time up to which the backup is complete. For an idle cluster, this is later than its last backup point."""
+    """The time up to which the backup has all of the cluster's data.
+
+    It keeps advancing while the cluster is idle, even though no new backup point is written.
+    """
     age_ms: int | None = None
     """How long ago `current_ms` was.
 

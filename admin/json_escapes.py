@@ -36,11 +36,11 @@ def readable_json(data: bytes, depth: int = DEPTH_MAX) -> bytes:
 
 
 def unescaped_forms(values: Sequence[bytes]) -> Iterator[bytes]:
-    """Yields versions of the values with their JSON escapes resolved, for searching.
+    """Yields the texts in which to search, so that a search also finds characters written as JSON escapes.
 
-    Each version is all values joined by zero bytes, so that no escape spans two values. Each version resolves one more
-    level of escapes than the previous one, because JSON can be nested in JSON strings. Finally, it yields the values as
-    `readable_json` displays them, if that form may differ from the others.
+    Each text contains all `values`, separated by zero bytes. The first text has one level of escapes resolved, the next
+    two, and so on, because JSON strings can contain JSON. The last text is the form that `readable_json` displays, if
+    that may differ from the others.
     """
     joined = b"\0".join(values)
     form = joined

@@ -82,9 +82,11 @@ def is_reversed(start: OffsetSpec, end: OffsetSpec) -> bool:
 def resolve_offsets(
     client: Client, partitions: Collection[TopicPartition], where: OffsetSpec, *, reads_committed: bool = False
 ) -> Offsets:
-    """Returns the offset of a spec in each partition, clamped to the log.
+    """Converts a position such as `start`, `-10` or `@2h` to an offset in each partition, clamped to the log's range.
 
-    With `reads_committed` the end is the last stable offset, so that no transaction is read from its middle."""
+    With `reads_committed`, the last stable offset counts as the end of the log. Reading then never begins in the middle
+    of an open transaction.
+    """
     isolation = int(reads_committed)
     match where.kind:
         case OffsetSpecKind.TIME:

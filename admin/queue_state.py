@@ -126,7 +126,10 @@ def _reported_ranges(
 def _unread_ranges(
     lag: PartitionLag, start: int, young: Mapping[TopicPartition, int], deliveries: int | None
 ) -> list[_Range]:
-    """Splits a share group's unread records from `start` on into a ready range and a still delayed range."""
+    """Splits a partition's undelivered records, from offset `start` on, into two ranges: ready, and still delayed.
+
+    `young` has each partition's first offset whose delivery delay has not passed yet.
+    """
     end = max(start, lag.end or 0)
     middle = min(max(start, young.get(lag.partition, end)), end)
     return [

@@ -62,7 +62,8 @@ def parse_entity(words: Sequence[str]) -> tuple[dict[str, str | None], list[str]
 def format_quota(value: float) -> float:
     """Returns a quota value for display, as an integer if it is whole.
 
-    The result is capped at the largest Java long. The cluster stores quotas as doubles, which round that value up.
+    The cluster stores quotas as doubles, so the largest Java long comes back rounded up. This function rounds it down
+    again.
     """
     return min(round(value), LONG_MAX) if value == round(value) else value
 

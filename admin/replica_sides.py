@@ -56,9 +56,9 @@ def group_reports(rows: Iterable[ReplicaDifference]) -> Reports:
 
 
 def find_ending(rows: Collection[ReplicaDifference]) -> dict[TopicPartition, int]:
-    """Returns the partitions whose replicas no longer differ where they did, but are still being compared.
+    """Returns the partitions whose reported difference is gone, but whose replicas the brokers are still comparing.
 
-    Each partition maps to the offset that the comparison has reached.
+    Each partition maps to the offset up to which the comparison has got.
     """
     reports = group_reports(rows)
     ending: dict[TopicPartition, int] = {}
@@ -135,10 +135,10 @@ def describe_tiered_records(name: TopicPartition, broker: int, reply: RecopyRepl
 
 
 def describe_other_holders(topic: str, *, is_tiered: bool, has_backup: bool, stores_choices: bool) -> Iterator[str]:
-    """Yields warnings about the places that may still have the records that `keep-replica` discards.
+    """Yields warnings that the records which `keep-replica` discards may live on in consumers, tiered storage or the
+    backup.
 
-    These are consumers, tiered storage and the backup. `stores_choices` says whether the backup uploads the kept logs
-    again, which release 0.6 does not do.
+    `stores_choices` is True if the brokers will upload the kept logs to the backup again. Release 0.6 does not do that.
     """
     yield f"{topic}: {_READERS.get(topic, 'Consumers may already have read the other records.')}"
     if is_tiered:

@@ -41,10 +41,10 @@ class _Step(NamedTuple):
     points: dict[int, SeriesPoint]
     missing_brokers: tuple[int, ...]
     lost_brokers: tuple[int, ...] = ()
-    """The brokers in `missing_brokers` that may have been running, but whose history is lost or unreachable.
+    """The brokers in `missing_brokers` that may have been running, but whose recorded data is lost or unreachable.
 
-    The other brokers in `missing_brokers` were down. They coordinated no groups, so the data about groups is complete
-    without them.
+    Only these brokers make the data about groups incomplete. The other missing brokers were down, and so coordinated no
+    groups.
     """
     down_brokers: tuple[int, ...] = ()
     """The brokers that are known to have been down or fenced for some of the time."""
@@ -125,11 +125,11 @@ class ClusterSeries:
             yield _Step(points, missing, lost, tuple(sorted((absent.difference(lost) | fenced) - joining)))
 
     def _is_joining(self, broker: int, at_ms: int, *, has_point: bool) -> bool:
-        """Whether a new broker joins the cluster during the data point that begins at `at_ms`.
+        """Whether `broker` is new, and joins the cluster during the time step that begins at `at_ms`.
 
-        This must be the broker's first start ever, and its only start during the point. `has_point` says whether the
-        broker has recorded anything for the point. If it has not, a start shortly after the point counts too, because a
-        broker registers a moment before it begins to record.
+        The broker's first start ever must fall into the step, with no restart in the same step. A broker registers
+        shortly before it begins to record data. So if it has no data for the step (`has_point` is False), a first start
+        shortly after the step counts too.
         """
         if (reply := self.replies.get(broker)) is None or not reply.starts_ms:
             return False
@@ -182,10 +182,10 @@ class ClusterSeries:
         return self._lags.totals
 
     def find_peak_lags(self) -> Mapping[str, Value]:
-        """Returns each group's highest lag.
+        """Returns each group's highest lag in the time range.
 
-        A peak is marked as partial if the true peak may be higher. That is so if the lag was only a lower bound at some
-        time, or if a broker's history is lost.
+        The value is marked as partial if the true peak may be higher. That is the case if a sample was only a lower
+        bound, or if a broker's recorded data is lost.
         """
         peaks = self._lags.peaks
         partial = {name for each in self.replies.values() for name in each.partly_withheld_groups}

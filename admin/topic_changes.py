@@ -50,14 +50,13 @@ class _Reader(NamedTuple):
 
 
 def check_added_partitions(client: Client, added: Mapping[str, range | None]) -> dict[str, list[str]]:
-    """Returns warnings about groups that may skip records in new partitions, by topic.
+    """Returns warnings, by topic, about groups that may skip the first records of new partitions.
 
-    Call this before adding the partitions.
+    Call this before adding the partitions. `added` has each topic's new partition numbers, or None if they are not
+    chosen yet.
 
-    `added` has the numbers of each topic's new partitions, or None if they are not chosen yet.
-
-    Some groups need no warning. If a group subscribes to the topic and has offsets in it, a Barnabas coordinator
-    commits the start offset of each new partition for that group.
+    A Barnabas coordinator protects groups that subscribe to the topic and have offsets in it. It commits the start
+    offset of each new partition for them, so they need no warning.
     """
     if not added:
         return {}

@@ -26,7 +26,7 @@ def choose_new_voter(machines: Mapping[int, Machine], voters: Collection[int], c
 
 
 def suggest_new_vote(node: int | None, hosts: Mapping[int, str | None], *, is_generated: bool) -> tuple[str, str]:
-    """Returns advice for making `node` a voter, as (where to run the command, the command).
+    """Returns how to make `node` a voter: a phrase such as `on a new machine`, and the command to run there.
 
     If `node` is None, the advice is to add a new machine. `is_generated` says that `barnabas init` set up the cluster.
     """

@@ -41,9 +41,9 @@ class VoterStatus(NamedTuple):
     def back(self) -> list[VoterKey]:
         """The controllers that are running again with a new disk, but are not voters yet.
 
-        Such a controller is an observer, and the quorum still lists its old directory id as the voter. An observer is
-        included only if the voter with the same node id is down or lagging. That excludes an old machine which was
-        replaced: the quorum keeps listing a stopped observer for five minutes.
+        Such a controller is an observer, while the voter with its node id and old directory id is down or lagging. If
+        that voter is healthy, the observer is left out. It is then an old machine that was replaced, which the quorum
+        keeps listing for five minutes.
         """
         return sorted(each for each in self.observers if each.id in self.silent)
 

@@ -18,10 +18,10 @@ _PROCESS_OVERRIDES: Final[dict[Address, Address]] = {}
 
 
 def override_for_process(advertised: Address, reachable: Address) -> None:
-    """Makes all clients of this process connect to `reachable` in place of `advertised`.
+    """Makes all clients of this process connect to `reachable` instead of `advertised`.
 
-    A node's gateway needs this in a container. The node advertises the port that the container publishes, and that port
-    cannot be reached from inside the container.
+    The console and the other HTTP services need this when their node runs in a container. The node advertises the
+    container's published port, which is unreachable from inside the container.
     """
     _PROCESS_OVERRIDES[advertised] = reachable
 

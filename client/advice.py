@@ -36,10 +36,11 @@ def advising_for(
     *,
     is_default_node: bool = False,
 ) -> Iterator[None]:
-    """Makes the commands that messages suggest include these connection options, for the duration of a `with` block.
+    """Sets the connection options, such as the bootstrap servers, to include in suggested commands within a `with`
+    block.
 
-    If `command_config` is a saved profile or the administrator's file, `saved_as` describes it. Suggested commands then
-    need no option to name that file.
+    If `command_config` is a profile or the generated admin.properties, pass its description as `saved_as`. Suggested
+    commands then omit --command-config, because they find that file by themselves.
     """
     _given.append(_ConnectionOptions(bootstrap, command_config, profile, saved_as, is_default_node))
     try:
@@ -50,9 +51,10 @@ def advising_for(
 
 @contextmanager
 def advising_viewer(bootstrap: str | None) -> Iterator[None]:
-    """Makes the commands suggested for the current web request use this bootstrap address, or none.
+    """Sets the bootstrap address to include in the commands that a web page suggests, for the current request.
 
-    The reader of the page is on another machine, so this process's own connection options do not apply.
+    None includes no address. This process's own connection options are not used, because the user will run the commands
+    on another machine.
     """
     token = _of_viewer.set(_ConnectionOptions(bootstrap))
     try:
@@ -62,9 +64,9 @@ def advising_viewer(bootstrap: str | None) -> Iterator[None]:
 
 
 def saved_connection() -> str | None:
-    """Returns a description of the saved profile or administrator's file that this command connects with.
+    """Returns a description of the profile or generated admin.properties that this command uses, or None.
 
-    It is shown in confirmation prompts. None if the command uses neither.
+    Confirmation prompts show it.
     """
     return _given[-1].saved_as
 

@@ -96,10 +96,10 @@ def run_in_parallel(functions: Sequence[Callable[[], T]]) -> list[T]:
 
 
 def run_in_turn(functions: Sequence[Callable[[], T]]) -> Iterator[T]:
-    """Runs the functions one after another on this thread, stopping at the first error.
+    """Runs the functions one after another on this thread, and stops at the first error.
 
-    The functions have already run when this returns. The returned iterator yields their results, and then raises the
-    error, if there was one.
+    Returns an iterator over the results. An error is not raised by this call, but by the iterator, after it has yielded
+    the earlier results.
     """
     results: list[T] = []
 
@@ -116,7 +116,10 @@ def run_in_turn(functions: Sequence[Callable[[], T]]) -> Iterator[T]:
 
 
 class CallScheduler:
-    """Runs blocking calls one at a time, in rounds, so that the requests of each round are sent together."""
+    """Interleaves blocking calls so that their requests can be sent together.
+
+    In each round, the calls run one at a time until each has to wait. Then all their requests are sent.
+    """
 
     def __init__(self, clock: Callable[[], float], sleep: Callable[[float], None]) -> None:
         self._clock = clock

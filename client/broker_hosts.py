@@ -41,10 +41,10 @@ def read_inter_broker_host(settings: Mapping[str, str | None], listed: Address) 
 
 
 def complete_hosts(listed: Mapping[int, str], reported: Mapping[int, str | None]) -> dict[int, str | None]:
-    """Returns each broker's inter-broker host, or None if it is unknown.
+    """Returns the host of each broker's inter-broker listener, or None where it is unknown.
 
-    `reported` has the inter-broker hosts that are known. `listed` has the hosts from the client's Metadata response. If
-    the two agree for every broker that is in both, the missing inter-broker hosts are taken from `listed`.
+    `reported` has the inter-broker hosts that are known. `listed` has the hosts in the client's Metadata response. If
+    every known inter-broker host equals its listed host, the same is assumed for the remaining brokers.
     """
     are_same = all(host in (None, listed[broker]) for broker, host in reported.items())
     return {broker: host if are_same else reported.get(broker) for broker, host in listed.items()}

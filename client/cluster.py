@@ -75,10 +75,10 @@ def describe_quorum(client: Client, *, of_controllers: bool) -> tuple[Quorum, di
 
 
 def observers_of(quorum: Quorum) -> list[Replica]:
-    """Returns the observers of the quorum, without outdated entries.
+    """Returns the observers of the quorum, with one entry per node.
 
-    After a node's disk was lost or replaced, the leader keeps listing the old directory id for minutes. So for each
-    node, only the entry with the most recent fetch is used.
+    After a node's disk is replaced, the leader lists both its old and its new directory id for some minutes. The entry
+    with the most recent fetch is used.
     """
     newest = {
         each.replica_id: each
@@ -95,9 +95,9 @@ def unregister_broker(client: Client, broker: int) -> None:
 
 
 def unregister_controller(client: Client, controller: int) -> None:
-    """Removes a controller's registration.
+    """Removes a controller's registration from the cluster.
 
-    As long as a controller is registered, no feature level can rise above the level that it supported.
+    Until then, even a stopped controller keeps features from being upgraded beyond the levels that it supports.
     """
     from protocol.messages.unregister_controller import UnregisterControllerRequest, UnregisterControllerResponse
 

@@ -41,10 +41,10 @@ def describe_configs(
     to: int = ANYONE,
     skips_deleted: bool = False,
 ) -> dict[Resource, list[Entry]]:
-    """Returns the settings of each resource, or only those in `keys`. Brokers must be described one at a time.
+    """Returns the settings of each resource, or only the settings named in `keys`.
 
-    For topics, the request goes to the broker `to`, so the defaults in the result are that broker's. With
-    `skips_deleted`, unknown topics are left out instead of causing an error.
+    Each broker needs a call of its own. Topics are described by the broker `to`, so their inherited values are that
+    broker's defaults. With `skips_deleted`, unknown topics are left out instead of causing an error.
     """
     if not resources:
         return {}

@@ -48,9 +48,9 @@ A = TypeVar("A")
 ANSWER_BYTES_MAX: Final = 1 << 28
 PIECE_BYTES: Final = 1 << 20
 SESSION_USED: Final = (0.85, 0.95)
-"""The range from which each connection picks when to renew its SASL session, as a fraction of the session's lifetime.
+"""When to renew a SASL session, as a range of fractions of its lifetime.
 
-The choice is random, so that connections do not all renew at the same time.
+Each connection picks a random point in the range, so that they do not all renew at once.
 """
 REAUTHENTICATION_GAP_S: Final = 1.0
 """The minimum time between two re-authentications of a connection. A broker refuses an earlier one."""
@@ -89,11 +89,11 @@ class Connection:
         connected: socket.socket | None = None,
         login_until: float | None = None,
     ) -> None:
-        """Connects to a node, negotiates API versions, and logs in.
+        """Connects to a node, negotiates API versions, and logs in, all before the deadline `until`.
 
-        `current_security` returns the credentials for a re-authentication, if they can change. If an already
-        `connected` socket is given, it is used instead of connecting to the address. `until` is the deadline. If
-        `login_until` is given, each completed step extends the deadline, but never beyond `login_until`.
+        If `login_until` is given, each completed step extends the deadline, up to that time. `connected` is an open
+        socket to use instead of connecting. If the credentials can change, pass `current_security`, which is called to
+        get them for each re-authentication.
         """
         self._current_security = current_security or (lambda: security)
         self._session_due_s = math.inf
@@ -157,9 +157,8 @@ class Connection:
     def ask_all(self, exchanges: Iterable[Exchange], deadline: Deadline) -> None:
         """Sends the requests pipelined, and stores each response or error in its `Exchange`.
 
-        Each response extends the `deadline`, unless that is fixed.
-
-        Raises OSError if the connection fails. The unanswered exchanges then have no outcome.
+        Each response extends the `deadline`, unless the deadline is fixed. If the connection fails, OSError is raised,
+        and the remaining exchanges get no outcome.
         """
         self._renew_session(deadline.until_s)
         in_flight: deque[tuple[Exchange, InFlightRequest, int]] = deque()
@@ -352,11 +351,10 @@ class Connection:
         return b"".join(pieces)
 
     def _transfer(self, operation: Callable[[A], T], argument: A, deadline: Deadline) -> T:
-        """Runs one socket send or receive, within the deadline.
+        """Calls `operation(argument)`, a socket send or receive, with the time left until `deadline` as its timeout.
 
-        While a large request is being sent, the deadline is extended as long as the peer keeps acknowledging bytes.
-        This method asks the kernel for that number. A finished send would not show progress, because the kernel buffers
-        megabytes.
+        During a large request, the deadline is extended whenever the kernel reports that the peer has acknowledged more
+        bytes. A completed `send` would prove no progress, because the kernel buffers megabytes.
         """
         while self._acked_bytes is not None:
             self._socket.settimeout(min(self._left(deadline.until_s), PROGRESS_CHECK_S))

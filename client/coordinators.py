@@ -27,10 +27,10 @@ def offline_coordinators(client: Client, topic: str) -> list[str]:
 
 
 def list_completely(client: Client, topic: str, list_all: Callable[[], T]) -> T:
-    """Returns the result of `list_all`, a list of groups or transactions, once it is known to be complete.
+    """Calls `list_all`, which lists groups or transactions, and makes sure that no coordinator was missed.
 
-    The list is complete if every partition of the internal topic `topic` had the same live leader before and after the
-    call. Otherwise the call is retried. Raises UnreachableError on timeout.
+    `topic` is the coordinators' internal topic. Each of its partitions must have the same live leader before and after
+    the call, or the call is repeated. Raises UnreachableError on timeout.
     """
 
     def attempt() -> T:

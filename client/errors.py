@@ -62,9 +62,9 @@ class RefusedError(ClientError):
     ) -> None:
         """Creates the error for a response's error code.
 
-        The other arguments are used to name the missing ACL after a denial. `operation` is the required permission, as
-        `barnabas acl` spells it. `topic`, `group` and `transactional_id` name the request's resources; the error code
-        shows which of them was denied.
+        For an authorization failure, the message names the missing permission, such as `write topic orders`. The
+        permission is built from `operation` and one of `topic`, `group` and `transactional_id`, chosen by the error
+        code.
         """
         self.code = code
         kind, name = {
@@ -154,6 +154,6 @@ _PASSING: Final = frozenset(
 )
 """The error codes that this client retries.
 
-Some codes that the protocol marks as retriable are left out, as in Kafka's admin client: for example, REQUEST_TIMED_OUT
-and UNKNOWN_TOPIC_OR_PARTITION.
+Like Kafka's admin client, it does not retry every code that the protocol calls retriable. For example,
+REQUEST_TIMED_OUT and UNKNOWN_TOPIC_OR_PARTITION are left out.
 """

@@ -20,9 +20,8 @@ class PartitionLag(NamedTuple):
     end: int | None
     """The log end offset; None if unknown."""
     member: Member | None
-    """The member that the partition is assigned to.
-
-    None if it is unassigned, and in a share group, where no member owns a partition.
+    """The member that the partition is assigned to, or None. Always None in a share group, whose members share
+    partitions.
     """
     start: int | None = None
     """The log start offset, if requested."""
@@ -53,10 +52,10 @@ class TotalLag(NamedTuple):
 
 
 def sum_lag(group: Group, partitions: Sequence[PartitionLag]) -> TotalLag:
-    """Returns a group's total lag, given its partitions from `describe_full_lag`.
+    """Adds up a group's lag over `partitions`, the result of `describe_full_lag`.
 
-    If a group has neither offsets nor members, nothing shows which topics it reads. Its lag is then unknown rather than
-    0, because its consumers may have crashed before their first commit.
+    A group without offsets and members has an unknown lag, not a lag of 0. Nothing shows which topics it reads, and its
+    consumers may have crashed before their first commit.
     """
     has_known_topics = bool(partitions) or group.other_protocol is not None
     is_whole = has_known_topics and all(each.lag is not None for each in partitions)
@@ -113,9 +112,9 @@ def _with_sharers(reach: Sequence[PartitionLag], members: Sequence[Member]) -> l
 
 
 def partitions_of(client: Client, group: Group, known: Collection[TopicPartition]) -> dict[TopicPartition, int | None]:
-    """Returns the leader of every partition of a group's topics.
+    """Returns all partitions of the topics that a group reads, each with its leader's id or None.
 
-    The group's topics are those of the partitions in `known`, plus those in any member's subscription, assignment or
-    target assignment.
+    These are the topics of the partitions in `known`, and all topics that a member subscribes to, is assigned, or is
+    about to be assigned.
     """
     return leaders(client, {each.topic for each in known}.union(*(member.topics for member in group.members)))

@@ -24,7 +24,9 @@ class LeaderEpochs:
         self._positions: dict[TopicPartition, int] = {}
         """The leader epoch of the last record before each partition's position."""
         self._validated: dict[TopicPartition, int] = {}
-        """For each partition, the epoch of the leader that last confirmed the position."""
+        """For each partition, the leader epoch in which a leader last confirmed that its log still reaches the read
+        position.
+        """
 
     def of_leader(self, partition: TopicPartition) -> int:
         known = self._leaders.get(partition)
@@ -50,8 +52,10 @@ class LeaderEpochs:
         self._validated.pop(partition, None)
 
     def advance(self, partition: TopicPartition, epoch: int) -> None:
-        """Records the leader epoch of a partition's position after records were read. The position needs no validation,
-        because the current leader has served those records."""
+        """Records `epoch` as the leader epoch of the last record read from a partition.
+
+        The new position needs no check for truncation, because the current leader has just served that record.
+        """
         self._positions[partition], self._validated[partition] = epoch, self.of_leader(partition)
 
     def needs_validation(self, partition: TopicPartition) -> bool:
@@ -61,10 +65,10 @@ class LeaderEpochs:
     def validate(
         self, client: Client, leader: int, partitions: Collection[TopicPartition]
     ) -> dict[TopicPartition, int]:
-        """Asks the broker `leader` whether its log still reaches the reader's positions in `partitions`.
+        """Asks the broker `leader` whether the logs of `partitions` were truncated below the read positions.
 
-        For each partition, it returns the offset at which the position's leader epoch ends in that broker's log, or
-        UNKNOWN. Partitions with a retriable error are left out. Raises ClientError.
+        For each partition, returns the offset at which the last read record's leader epoch ends, or UNKNOWN. A position
+        beyond that offset has been truncated. Partitions with a retriable error are left out. Raises ClientError.
         """
         try:
             response = client.ask(self._request(partitions), OffsetForLeaderEpochResponse, leader, oldest=3)

@@ -42,10 +42,10 @@ class JoinOptions(NamedTuple):
 
 class Membership:
     def __init__(self, options: JoinOptions, client: Client, patient: Client) -> None:
-        """Creates a member that has not joined yet.
+        """Creates a group member that has not joined yet.
 
-        The client `patient` sends JoinGroup and SyncGroup, so its request timeout must be longer than a rebalance.
-        `client` sends the other requests.
+        It uses two clients. `patient` sends JoinGroup and SyncGroup, and needs a request timeout longer than a
+        rebalance. `client` sends all other requests.
         """
         self._options = options
         self._failed_lookups = 0
@@ -83,11 +83,11 @@ class Membership:
     def join(self, protocols: Mapping[str, bytes] | None = None) -> dict[str, bytes]:
         """Sends JoinGroup.
 
-        If this member becomes the group's leader and has to compute the assignment, it returns the metadata of all
-        members, by member id. Otherwise it returns an empty dict.
+        If this member has to compute the assignment as the group's leader, returns each member's metadata by member id.
+        Otherwise returns an empty dict.
 
-        `protocols` maps protocol names to metadata. If given, it is offered instead of the protocol in the join
-        options.
+        `protocols` has the protocols to offer, as metadata by protocol name. By default, the protocol from the join
+        options is offered.
         """
         options = self._options
         make = JoinGroupRequest.JoinGroupRequestProtocol

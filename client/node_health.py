@@ -38,7 +38,8 @@ def ask_health(client: Client, broker: int) -> HealthStatus | None:
 def find_unreachable(reports: Mapping[int, HealthReport], after_ms: int) -> list[UnreachableListener]:
     """Returns the listeners that at least one node has been unable to reach for `after_ms`.
 
-    If several nodes report a listener, the details are preferably taken from one that could reach it earlier.
+    If several nodes report the same listener, the result has the details from one report. A node that was able to reach
+    the listener in the past is preferred.
     """
     failures: dict[tuple[int, str], dict[int, ListenerHealth]] = {}
     for witness, report in reports.items():

@@ -46,15 +46,14 @@ _FORGOTTEN: Final = (
     ErrorCode.UNKNOWN_PRODUCER_ID,
     ErrorCode.INVALID_PRODUCER_EPOCH,
 )
-"""The error codes with which a broker rejects a batch because it has lost this producer's state, for example after the
-topic was recreated."""
+"""The error codes that mean that the broker has lost this producer's state, as in a recreated topic."""
 _UNDECIDED: Final = (
     ErrorCode.REQUEST_TIMED_OUT,
     ErrorCode.NOT_ENOUGH_REPLICAS,
     ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND,
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
 )
-"""Errors that a producer retries in addition to the usual ones."""
+"""The error codes that the producer retries, in addition to those that the admin client retries."""
 _TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
 
 
@@ -246,8 +245,10 @@ class Producer:
         call.waiting = {partition: deque(_batches(call.records, each)) for partition, each in indexes.items()}
 
     def _send_next(self, client: Client, call: _Call) -> None:
-        """Sends the next waiting batch of each partition. If any batch must be retried, raises its error after all
-        batches have been tried."""
+        """Sends the next waiting batch of each partition.
+
+        If a batch needs a retry, the other batches are still sent, and the error is raised at the end.
+        """
         by_leader: dict[int | None, list[int]] = {}
         known = self._leaders_of(client, call.topic)
         for partition in call.waiting:

@@ -61,10 +61,9 @@ class FetchConfig(NamedTuple):
     creates_topics: bool = False
     """Whether the cluster may auto-create a missing topic."""
     idle_wait_ms: int = 0
-    """The highest value to which a fetch's maximum wait grows while the partitions are idle.
+    """The upper limit for a fetch request's maximum wait, which doubles after each empty response.
 
-    The wait doubles after each empty fetch. This adds no latency, because a broker responds as soon as a record
-    arrives.
+    A long wait adds no latency, because a broker responds as soon as a record arrives.
     """
     prefetches: bool = True
     """Whether the next fetch is sent before the caller has processed the previous response. The early fetch is wasted
@@ -86,9 +85,8 @@ class _BrokerConnection:
         self.wait_ms = 0
         """The maximum wait of the last fetch request. It is reset to 0 when a response has records."""
         self.withholding_since_s: float | None = None
-        """When the broker began to return empty fetches although one of the partitions has unread records.
-
-        None if it is not doing so.
+        """The time since which the broker has returned only empty responses, although it has unread records. None
+        otherwise.
         """
 
 
@@ -170,10 +168,10 @@ class Reader:
         self._connections.clear()
 
     def read(self, timeout_s: float) -> list[Fetched]:
-        """Returns the fetched data, and waits if there is none yet.
+        """Returns the fetched data. If there is none yet, waits up to `timeout_s`.
 
-        The result also includes non-retriable errors. After such an error, the reader stops reading the partition. The
-        exception is a missing topic, which may still be created. Raises ClientError if authentication fails.
+        A partition's non-retriable error is returned as an item too, and the reader drops that partition. A missing
+        topic is reported but not dropped, because it may still be created. Raises ClientError if authentication fails.
         """
         fetched = self._find_brokers()
         self._resolve_offsets()
@@ -342,10 +340,10 @@ class Reader:
                 raise UnsupportedApiError(f"broker {broker}: {error}") from error
 
     def _is_in_the_way(self, link: _BrokerConnection, positions: Mapping[TopicPartition, int]) -> bool:
-        """Whether the fetch in flight on a connection would delay reading from `positions`.
+        """Whether a fetch request in flight would delay reading from the offsets in `positions`.
 
-        That is the case if the fetch has an extended maximum wait, and does not already ask for all of these positions.
-        A fetch cannot be cancelled, so the caller then has to close the connection.
+        It would if it has a longer wait than usual, and does not ask for all of these offsets. A fetch cannot be
+        cancelled, so the caller must then close the connection.
         """
         is_long = link.sent is not None and link.wait_ms > self._config.max_wait_ms
         return is_long and not positions.items() <= link.asked.items()

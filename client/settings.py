@@ -59,9 +59,9 @@ _SECURED: Final = (
     *("sasl.jaas.config", "sasl.mechanism", "ssl.keystore.key", "ssl.keystore.location"),
     *("ssl.truststore.certificates", "ssl.truststore.location"),
 )
-"""The keys whose presence in a properties file shows that the user wants SASL or TLS.
+"""The property keys whose presence shows that the user wants SASL or TLS.
 
-Other security keys prove nothing, because a file may list them with their default values.
+Other security keys do not count, because a properties file may just list them with their default values.
 """
 
 

@@ -105,9 +105,10 @@ def positions_in(
 
 
 def alter_start_offsets(client: Client, group: str, offsets: Mapping[TopicPartition, int]) -> None:
-    """Sets the start offsets of a group without members, and creates the group if it is missing.
+    """Sets the start offsets of a share group that has no members. A missing group is created.
 
-    The leaders forget which later records were done, and how often they were delivered."""
+    This also discards the state of the later records: which of them were acknowledged, and their delivery counts.
+    """
     make = AlterShareGroupOffsetsRequest.AlterShareGroupOffsetsRequestPartition
     topics = [
         AlterShareGroupOffsetsRequest.AlterShareGroupOffsetsRequestTopic(

@@ -28,10 +28,11 @@ class Report(Generic[T]):
 
 
 def read_report(data: Any, kind: type[T]) -> Report[T]:
-    """Converts decoded JSON or MessagePack to `kind`, and keeps the unknown fields and rows.
+    """Converts a broker's report from decoded JSON or MessagePack to the type `kind`. Unknown fields are collected, not
+    rejected.
 
-    Raises msgspec.ValidationError if the data does not match `kind`. But if the report is a list, a row that does not
-    match is only added to the unknown rows.
+    If the report is a list, rows that do not match the type are collected too. Any other mismatch raises
+    msgspec.ValidationError.
     """
     if get_origin(kind) is not list or not isinstance(data, list):
         value = msgspec.convert(data, kind, str_keys=True)

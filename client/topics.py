@@ -69,10 +69,10 @@ class NewTopic(NamedTuple):
 
 
 class _Sender:
-    """Sends a request that changes a topic, and remembers whether an earlier attempt got no response.
+    """Sends requests that change topics, and remembers whether one of them got no response.
 
-    Such an attempt may have succeeded. The cluster then rejects the retry, for example because the topic already
-    exists.
+    That request may have succeeded. The caller needs to know this if its retry is rejected, for example with "topic
+    already exists".
     """
 
     def __init__(self, client: Client) -> None:
@@ -105,10 +105,10 @@ def all_topics(client: Client) -> list[Topic]:
 
 
 def find_hidden_topics(client: Client, names: Collection[str]) -> list[str]:
-    """Returns the topics among `names` that the user may not describe.
+    """Returns the topics in `names` that the user may not describe.
 
-    It tests the permission with a ListOffsets request, which any broker checks. It does not use Metadata, because a
-    denied Metadata request would look like a failing application to the cluster's operator.
+    The permission is tested with a ListOffsets request, which can go to any broker. A Metadata request would work too,
+    but its denial would look like a failing application to the cluster's operator.
     """
     if not names:
         return []
@@ -427,8 +427,8 @@ def delete_topic_with_id(client: Client, topic_id: Uuid) -> None:
 def create_replicated_topic(client: Client, topic: NewTopic) -> int | None:
     """Creates a topic, lowering its replication factor to the number of brokers if necessary.
 
-    Returns the replication factor that was used, or None if the topic already exists. Brokers that are down are counted
-    too, because otherwise an outage would leave the topic with too few replicas permanently.
+    Returns the replication factor used, or None if the topic already exists. Brokers that are down are counted too.
+    Otherwise a topic created during an outage would keep too few replicas.
     """
     from client.cluster import describe_brokers  # Its messages are slow to import, and most commands need none.
 

@@ -22,9 +22,9 @@ from protocol.messages.describe_producers import DescribeProducersRequest, Descr
 
 ONGOING: Final = "Ongoing"
 ENDED: Final = frozenset({"Empty", "CompleteCommit", "CompleteAbort", "Dead"})
-"""The states in which a transactional id has no transaction in progress.
+"""The transaction states that mean that no transaction is in progress.
 
-No partition should then be waiting for its marker.
+In these states, no partition should be waiting for a commit or abort marker from the producer.
 """
 QUICK_ATTEMPTS: Final = 20
 QUICK_PAUSE_S: Final = 0.05
@@ -88,10 +88,10 @@ def list_transactions_at(
 
 
 def find_transactions(client: Client, is_enough: Callable[[list[Listing]], bool]) -> list[Listing]:
-    """Lists transactional ids, and waits for unavailable coordinators only if that is necessary.
+    """Lists transactional ids. Waits for unavailable coordinators only if `is_enough` rejects the partial list.
 
-    It first asks the coordinators that are running, and returns their list if `is_enough` accepts it. Otherwise it
-    waits until all coordinators are available, and returns the complete list. Raises UnreachableError on timeout.
+    `is_enough` gets the list from the coordinators that respond now. If it returns True, that list is the result.
+    Raises UnreachableError if the wait times out.
     """
     found = list_transactions(client)
     if is_enough(found):
@@ -202,9 +202,10 @@ def find_hanging(client: Client, topics: Collection[str], before_ms: int) -> lis
 
 
 def hanging(candidates: Sequence[OpenTransaction], known: Mapping[int, Transaction]) -> list[OpenTransaction]:
-    """Returns the `candidates` that hang, because their coordinator does not list their partition.
+    """Returns the open transactions in `candidates` that hang, because no coordinator will end them.
 
-    `known` has the coordinators' descriptions of the transactions, by producer id.
+    A transaction hangs if its coordinator does not list its partition. `known` has the coordinators' descriptions of
+    transactions, by producer id.
     """
 
     def is_awaited(each: OpenTransaction) -> bool:

@@ -47,6 +47,9 @@ def remove_voter(client: Client, node_id: int, directory_id: Uuid) -> None:
 
 
 def _to(client: Client) -> int:
-    """Returns where to send a change of the voters. A client of controllers must send it to the active controller.
-    Other clients may send it to any broker, which forwards it."""
+    """Returns the node to which a request that adds or removes a voter must go.
+
+    A client that is connected to controllers must use the active controller. Other clients may use any broker, which
+    forwards the request.
+    """
     return CONTROLLER if client.of_controllers else ANYONE

@@ -25,11 +25,11 @@ class Disk:
 def find_disks(
     directories: Iterable[Directory], hosts: Mapping[int, str], max_disk_usage: float
 ) -> dict[tuple[int, str], Disk]:
-    """Returns the disk of each online directory, by broker and path.
+    """Returns the disk of each online log directory, by (broker, path). Directories on one disk share a `Disk` object.
 
-    Kafka's protocol does not say which directories share a disk, as they do with `serve --processes`. So directories on
-    one host count as one disk if they have the same capacity and nearly the same free space. A wrong guess only makes
-    the batches of moves smaller.
+    Kafka's protocol does not say which directories share a disk, as happens with `serve --processes`. So two
+    directories are assumed to share one if they have the same host, the same capacity, and nearly the same free space.
+    A wrong guess only reduces how many moves run at once.
     """
     found = {}
     known: defaultdict[tuple[str, int | None], list[Disk]] = defaultdict(list)
@@ -44,12 +44,12 @@ def find_disks(
 
 
 def next_batch(moves: Moves, disks: Mapping[tuple[int, str], Disk], per_broker: int) -> Moves:
-    """Chooses the next replica moves to run together.
+    """Chooses the next replica moves to run at the same time.
 
-    Their copies fit on the disks now, and no broker receives more than `per_broker` of them.
+    The new copies must fit on the disks now, and each broker receives at most `per_broker` of them.
 
-    The smallest partitions go first. The moves of a batch then have similar sizes, so they seldom wait for one large
-    copy. And after a broker has died, most of its partitions are fully replicated again early.
+    The smallest partitions go first, for two reasons. Moves of similar size finish together, so a batch seldom waits
+    for one large copy. And when a dead broker is replaced, most partitions get their replicas back early.
     """
     added: Counter[Disk] = Counter()
     copies: Counter[int] = Counter()

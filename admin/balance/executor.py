@@ -100,10 +100,10 @@ class Executor:
         return found._replace(layout=Layout(found.layout.brokers, partitions))
 
     def remove_throttles(self, topics: Collection[str] | None = None) -> None:
-        """Removes the throttles that no running move needs, including those left by an earlier run of the command.
+        """Removes the throttles that no running move needs, including any left by an earlier run of the command.
 
-        A broker that is down keeps its throttle rates until a later run. That is harmless: a rate applies only to the
-        replicas that a topic lists as throttled, and these lists are removed.
+        A broker that is down keeps its throttle rates until a later run. That is harmless, because a rate applies only
+        to the replicas that a topic lists as throttled. The topics' lists are removed in any case.
         """
         client = self._client
         retry(client, lambda: throttle.end(client, reassignments(client), {}, topics))
@@ -174,10 +174,10 @@ class Executor:
             self.remove_throttles()
 
     def _next_batch(self, moves: Moves) -> Moves:
-        """Returns the next moves that fit on the disks, waiting for space if necessary. Raises MoveError.
+        """Returns the next moves that fit on the disks, and waits for space if there are none. Raises MoveError.
 
-        The configured disk usage limit applies only to the final result. While moves run, a disk may fill up to halfway
-        between that limit and 100%: for example, to 90% with a limit of 80%.
+        While moves run, a disk may exceed the configured usage limit by half of the remaining space. For example, with
+        a limit of 80%, it may fill up to 90%.
         """
         until = time.monotonic() + DELETION_S
         limit = (1 + self._max_disk_usage) / 2
@@ -241,10 +241,10 @@ class Executor:
         return refused | (reassign(client, wanted, keeps_replication_factor=True) if wanted else {})
 
     def _verify(self, moves: Moves) -> None:
-        """Checks that the finished moves took effect, and raises MoveError if not.
+        """Checks that the finished moves have put the replicas where they were planned, and raises MoveError if not.
 
-        If a move had no effect, somebody else has cancelled or replaced it. The move is not started again, because that
-        would undo the other person's change.
+        A mismatch means that somebody else has cancelled or replaced the move. It is not retried, because that would
+        undo their change.
         """
         until = time.monotonic() + PROPAGATION_S
         relocated = [name for name, move in moves.items() if move.relocated]

@@ -25,8 +25,8 @@ class LogDir(NamedTuple):
     is_full: bool = False
     """Whether the directory rejects writes for lack of space.
 
-    If so, `free_bytes` is negative, and the data that the directory's replicas must fetch to catch up is already
-    subtracted from it.
+    If so, `free_bytes` is negative. It then also accounts for the data that the directory's replicas must fetch to
+    catch up.
     """
 
     @property
@@ -141,11 +141,10 @@ def directory_loads(layout: Layout) -> dict[tuple[int, str], Load]:
 
 
 def is_on_full_disk(layout: Layout, broker: int, paths: Mapping[int, str]) -> bool:
-    """Whether a broker's replica is in a full log directory.
+    """Whether a broker's replica of a partition is in a full log directory.
 
-    `paths` maps broker ids to the log directories of the partition's replicas. The broker is missing from `paths` if,
-    for example, its replica does not exist yet. The result is then True only if all of the broker's directories are
-    full.
+    `paths` has the log directory of each of the partition's replicas, by broker id. If `broker` has no entry, as for a
+    replica that does not exist yet, the result is True only if all its directories are full.
     """
     directories = layout.brokers[broker].directories if broker in layout.brokers else {}
     if broker in paths:

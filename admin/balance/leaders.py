@@ -73,9 +73,10 @@ class _Search:
         totals: dict[int, int],
         is_allowed: Callable[[int, int], bool],
     ) -> None:
-        """Prepares a search that evens out `counts`, the number of partitions that each broker leads.
+        """Prepares a search that evens out how many of the `partitions` each broker leads.
 
-        `totals` has each broker's count over all topics, and breaks ties.
+        `counts` has these numbers, by broker id. `totals` has each broker's number of leaderships in all topics, and is
+        used to break ties.
         """
         self._replicas, self._counts, self._totals, self._is_allowed = replicas, counts, totals, is_allowed
         self._shared: defaultdict[int, defaultdict[int, dict[int, None]]] = defaultdict(lambda: defaultdict(dict))
@@ -111,10 +112,10 @@ class _Search:
                 self._shared[leader][follower][partition] = None
 
     def _find_chain(self, source: int) -> Chain:
-        """Finds the shortest chain of leadership transfers from the broker `source` to a less loaded broker.
+        """Finds the shortest series of leader changes that shifts one leadership from `source` to a less loaded broker.
 
-        The last broker of the chain leads at least two partitions fewer than `source`. The result is empty if there is
-        no such chain.
+        For example, broker 1 hands a partition to broker 2, which hands another to broker 3. The last broker must lead
+        at least two partitions fewer than `source`. Returns an empty list if there is no such series.
         """
         counts, totals = self._counts, self._totals
         wanted = counts[source] - 2

@@ -28,9 +28,9 @@ class Observation(NamedTuple):
     out_of_sync: set[TopicPartition]
     """The partitions with an out-of-sync replica, unless a full disk is the reason."""
     hidden_topics: set[str]
-    """The topics that brokers store, but that are missing from the metadata.
+    """The topics that have replicas on the brokers' disks, but are missing from the Metadata response.
 
-    Either this user may not describe them, or they were just deleted.
+    Either the user may not describe them, or they were just deleted.
     """
 
     @property
@@ -120,10 +120,10 @@ def largest_sizes(directories: Iterable[Directory]) -> dict[TopicPartition, int]
 
 
 def running_moves(moving: Mapping[TopicPartition, Reassignment], directories: Collection[Directory]) -> Moves:
-    """Returns the moves in progress: reassignments, and moves between log directories.
+    """Returns the moves in progress, both between brokers and between a broker's log directories.
 
-    If a partition only moves between log directories, its `Move.before` and `Move.after` are not the full replica list.
-    They have only the brokers on which the directory changes.
+    For a move only between directories, `Move.before` and `Move.after` list just the brokers that are moving their
+    replica, not all replicas.
     """
     sizes = largest_sizes(directories)
     moves = {

@@ -21,9 +21,9 @@ from common.quantities import pluralize, size_text
 
 TOLERANCE: Final = 0.1
 NEGLIGIBLE: Final = 0.005
-"""A fraction of the mean partition size.
+"""The size below which a partition counts as empty, as a fraction of the mean partition size.
 
-For smaller partitions, the planner balances only their number, and ignores their bytes.
+The planner evens out the number of such partitions, and ignores their bytes.
 """
 
 
@@ -51,12 +51,11 @@ def plan_rebalance(layout: Layout, tolerance: float = TOLERANCE) -> Moves:
 
 
 def plan_decommission(layout: Layout, leaving: Collection[int], directory: str | None = None) -> Moves:
-    """Returns the moves that empty the `leaving` brokers, or only their log directory `directory`.
+    """Returns the moves that empty the `leaving` brokers, or only their log directory `directory`. Raises PlanError.
 
-    Partitions marked `is_pinned` do not move. Raises PlanError.
-
-    If a reassigned partition also has a replica on another cordoned or unregistered broker, that replica moves too,
-    because the controller rejects assignments that name such a broker. No other replica moves.
+    Partitions marked `is_pinned` do not move. Replicas on other brokers stay too, with one exception. The controller
+    rejects an assignment that names a cordoned or unregistered broker. So when a partition is reassigned, its replicas
+    on such brokers are moved as well.
     """
     layout = cordon(layout, leaving, directory)
     brokers = layout.brokers
@@ -219,10 +218,10 @@ class _Planner:
         ).run()
 
     def _free_weights(self) -> list[float]:
-        """Returns each broker's free bytes, plus the bytes of its very small replicas.
+        """Returns each broker's free bytes, counting the space of its very small replicas as free.
 
-        The planner also leaves these replicas out of a broker's used bytes. So free plus used bytes stays constant when
-        they move, and each broker has the same target size before and after a plan.
+        The planner does not count these replicas as used space either. Moving one therefore changes neither number, and
+        the brokers' target sizes stay the same.
         """
         free = {broker: sum(paths.values()) for broker, paths in self._free.items()}
         for partition, weight in enumerate(self._weights):
@@ -373,9 +372,10 @@ class _Planner:
         self._check_spread(partition, [each for each in others if not self._has_space(partition, each)])
 
     def _check_spread(self, partition: int, without_space: Collection[int]) -> None:
-        """Checks that lack of disk space has not made a partition's replicas span fewer machines or racks.
+        """Raises PlanError if a partition would span fewer machines or racks than before, only because disks are too
+        full.
 
-        Raises PlanError.
+        `without_space` has the brokers that lack room for a replica of the partition.
         """
         old, replicas = self.partitions[partition], self._replicas[partition]
         registered = self._layout.brokers.keys() & old.replicas

@@ -23,12 +23,15 @@ from typing import Final
 MIN_BAND_BYTES: Final = 1_000_000
 """Size differences between brokers or directories below this many bytes never justify a move."""
 MIN_GAIN: Final = 0.05
-"""How much a move must improve the size balance to be worth making, as a fraction of the bytes that it copies."""
+"""The smallest worthwhile improvement of the size balance, as a fraction of the bytes that a move copies."""
 SWAP_CANDIDATES: Final = 24
 """How many replicas of the source and of the target are tried when looking for a swap."""
 
 Transfer = Callable[[int, int, int], int]
-"""A function (source bin, target bin, limit) that moves up to `limit` replicas, and returns how many it moved."""
+"""A function `(source, target, limit)` that moves up to `limit` replicas between two brokers or directories.
+
+It returns how many it moved.
+"""
 
 
 class ReplicaBalancer:
@@ -94,10 +97,11 @@ class ReplicaBalancer:
     def _balance_pairs(
         self, loads: Sequence[int], are_apart: Callable[[int, int], bool], transfer: Callable[[int, int], object]
     ) -> None:
-        """Repeatedly calls `transfer` to move load from the fullest bin (broker or directory) to the emptiest.
+        """Evens out `loads` by calling `transfer(source, target)` repeatedly.
 
-        If that transfer fails, it tries the next emptiest bin. It stops when `are_apart` is false for all remaining
-        pairs.
+        The source is the fullest broker or directory, and the target the emptiest. If a transfer fails, the next
+        emptiest target is tried. `are_apart` says whether two loads differ enough for a transfer, and the loop ends
+        when no such pair is left to try.
         """
         sources = list(self._bins)
         failed: set[tuple[int, int]] = set()
@@ -176,11 +180,11 @@ class ReplicaBalancer:
         return moved
 
     def _swap_topics(self, candidates: list[int], source: int, target: int) -> bool:
-        """Swaps one of the `candidates` on `source` with a replica of another topic on `target`.
+        """Evens out a topic's replicas by swapping one of the `candidates` on `source` with another topic's replica on
+        `target`.
 
-        Returns whether it found a pair to swap.
-
-        This is for replicas so large that moving one without a swap would unbalance the bytes.
+        A swap is needed if the replica is so large that simply moving it would unbalance the bytes. Returns whether a
+        swap was made.
         """
         forward, backward = self._allowed_bytes(source, target), self._allowed_bytes(target, source)
         others = self._movable[target]
@@ -293,7 +297,10 @@ class ReplicaBalancer:
 
 
 def allowed_difference(total: int, bins: int, tolerance: float) -> int:
-    """Returns by how much the replica or leader counts of two brokers or directories may differ."""
+    """Returns the largest acceptable difference between two brokers' or directories' numbers of replicas or leaders.
+
+    It is the mean, `total / bins`, times `tolerance`, but at least 1.
+    """
     return max(int(tolerance * total / bins), 1)
 
 

@@ -52,10 +52,10 @@ _RATE_MARK: Final = 7_613
 
 
 def _is_of(lists: ThrottledReplicas, copies: Copies) -> bool:
-    """Whether a topic's throttled replica lists were set for a reassignment, rather than by a user.
+    """Whether a topic's lists of throttled replicas were set by a reassignment tool, rather than by hand.
 
-    The lists belong to a reassignment if they have the mark that Barnabas adds. Kafka's reassignment tool adds no mark,
-    so they also count if they contain all source and target replicas in `copies`.
+    Barnabas adds a marker to its lists. Kafka's tool adds none, so unmarked lists count too if they contain every
+    source and target replica in `copies`.
     """
     return lists.is_marked or (
         bool(copies)
@@ -92,10 +92,10 @@ def marked_rate(rate: int) -> int:
 
 
 def add(client: Client, moves: Moves, rate: int) -> set[int]:
-    """Throttles the moves to `rate`, without changing any throttle settings that a user has made. Idempotent.
+    """Throttles the moves to `rate` bytes per second. Safe to repeat.
 
-    Returns the brokers on which a user's rate applies instead of `rate`. Raises UnreachableError if the call must be
-    retried.
+    Throttle settings that a user has made are not changed. Returns the brokers that keep a user's rate for that reason.
+    Raises UnreachableError if the call must be retried.
     """
     topics = {name.topic for name, move in moves.items() if move.added}.intersection(topic_names(client))
     topics -= topics_with_own_lists(client, topics)
@@ -128,9 +128,9 @@ def add(client: Client, moves: Moves, rate: int) -> set[int]:
 
 
 def change_rate(client: Client, rate: int | None) -> None:
-    """Changes the throttle rates that `rebalance` or `decommission` has set to `rate`. None removes them.
+    """Sets the throttle rates left by an earlier `rebalance` or `decommission` to `rate`. None removes them.
 
-    This makes moves that are still running from an earlier command follow the options of the current command.
+    The earlier command's moves may still be running, and should follow the current command's options.
     """
 
     def change(broker: int) -> None:
@@ -148,10 +148,9 @@ def topics_with_own_lists(client: Client, topics: Collection[str]) -> set[str]:
 
 
 def _rates(client: Client, broker: int) -> tuple[set[str], set[str]]:
-    """Returns two sets of names of throttle rate settings that apply to a broker.
+    """Returns the names of a broker's throttle rate settings, as two sets.
 
-    The first has the rates that `rebalance` or `decommission` has set, and the second has the rates that anyone else
-    has set.
+    The first set has the settings made by `rebalance` or `decommission`. The second has those made by anyone else.
     """
     resource = Resource(BROKER, str(broker))
     entries = describe_configs(client, [resource], keys=[*RATES, DIRECTORY_RATE])[resource]
@@ -198,8 +197,8 @@ def end(
 ) -> list[int]:
     """Removes the throttles of finished moves. Returns the brokers that stay throttled because they are down.
 
-    `moving` are the partitions that are still moving, and `ended` the ones that the caller knows to be finished. If
-    `among` is given, only these topics are checked for throttled replica lists.
+    `moving` has the partitions that are still moving. `ended` has the moves that the caller knows to be finished. If
+    `among` is given, only throttles on these topics are removed.
     """
     there = client.retry(client.view).nodes.keys()
     topics, brokers, needed = _unneeded_throttles(client, moving, ended, among)

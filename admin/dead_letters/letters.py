@@ -105,18 +105,18 @@ class OffsetRanges:
 class _Progress(msgspec.Struct):
     ranges: list[tuple[int, int]] = []
     newest_ms: int = -1
-    """The highest timestamp among the dead letters that were read.
+    """The highest timestamp among the dead letters that have been read.
 
-    It detects offsets that were reused after a log truncation: a record with a later timestamp has not been replayed,
-    even if its offset is in `ranges`.
+    After a log truncation, a new dead letter can get an offset that `ranges` already marks as replayed. Its later
+    timestamp shows that it still needs a replay.
     """
 
 
 def name_progress_topic(group: str) -> str:
-    """Returns the name of the topic that stores a group's replay progress.
+    """Returns the name of the topic that stores a group's replay progress, such as `orders-barnabas-replays`.
 
-    A hash is added to the name if the group's name is not a valid topic name. A hash is also added if the topic could
-    collide with that of another group, because of an underscore or letter case.
+    If the group's name has upper-case letters, underscores, or characters that a topic name cannot have, a hash is
+    added. A name that is too long gets a hash too. This keeps two groups from getting colliding topic names.
     """
     name = re.sub(r"[^a-zA-Z0-9.-]", "_", group)[:_GROUP_CHARACTERS_MAX]
     if name != group.lower() or "_" in name:
@@ -140,9 +140,9 @@ class DeadLetterQueue:
             raise ClientError(f"Group {group} has no dead letter topic (`{setting} {TOPIC_NAME}=TOPIC`)")
         self.client, self.group, self.topic = client, group, name
         self.offsets = log_ranges(client, name)
-        """The offset range of each partition of the dead letter topic, as of when this object was created.
+        """The offset range of each partition of the dead letter topic, read once when this object is created.
 
-        If a replayed record fails again, its new dead letter lies after this range. So one run never replays a record
+        If a replayed record fails again, its new dead letter is beyond this range. So one run never replays a record
         twice.
         """
         if not self.offsets:

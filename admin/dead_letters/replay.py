@@ -147,12 +147,11 @@ class Replay:
 
 
 def _choose(letter: DeadLetter, original: Record | None) -> tuple[Origin | None, NewRecord | None]:
-    """Chooses what to replay: the original record, the copy in the dead letter, or nothing.
+    """Chooses the record to send for a dead letter. Returns where it comes from and the record, or (None, None).
 
-    Returns the choice and the record to send, or (None, None).
-
-    `original` is the record that is now at the original offset. It may be a different record if the log was truncated
-    or the topic was recreated, and is then not used.
+    The first choice is `original`, the record that is now at the failed offset. But after a log truncation or in a
+    recreated topic, that can be an unrelated record. The second choice is the copy inside the dead letter, if it has
+    one.
     """
     copy, partition = letter.record, letter.source.partition
     if original is not None:

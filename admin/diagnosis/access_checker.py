@@ -59,8 +59,8 @@ class NodeHistory:
     def is_registry_due(self, status: RegistryStatus, now_s: float) -> bool:
         """Whether the node's schema registry should be checked now.
 
-        After a failed check, this is always True. Otherwise the failure would stay cached for so long that `doctor
-        --watch` would report it, even if the registry had recovered.
+        An idle registry is checked only rarely. But after a failure it is checked every time. Otherwise `doctor
+        --watch` would see the old failure for long enough to send an alert, even if the registry had recovered.
         """
         if status.is_running or status.is_failing or (self.registry is not None and self.registry.is_problem):
             return True
@@ -177,8 +177,8 @@ class AccessChecker:
     def _is_local(self, broker: Broker) -> bool:
         """Whether the broker runs on this machine.
 
-        This is always False if this machine is not a node of the cluster. On such a machine, a broker address on
-        localhost must be a tunnel, and the tunnel may not forward all ports.
+        Always False if this machine is not one of the cluster's nodes. A localhost address is then a tunnel to the
+        broker, which may not forward all ports.
         """
         return self._is_on_node and is_local_host(broker.host)
 

@@ -103,7 +103,10 @@ def ask_progress(client: Client, broker: Broker) -> tuple[list[GroupLag], list[B
 
 
 def _keep_unknown(broker: Broker, name: str, report: Report[Any]) -> Any:
-    """Returns the parts of a report that this release understands, and stores the rest in `broker`."""
+    """Returns the part of a broker's report that this release understands.
+
+    Unknown rows and fields, as a newer broker may send, are stored in `broker`.
+    """
     for row in report.unknown_rows:
         if not _add_unknown_kind(broker, name, row):
             broker.unknown.setdefault(name, f"this release cannot read {_format_json(row)}")
@@ -113,9 +116,10 @@ def _keep_unknown(broker: Broker, name: str, report: Report[Any]) -> Any:
 
 
 def _add_unknown_kind(broker: Broker, name: str, row: Any) -> bool:
-    """Stores a row of a broker's report as an unknown problem, because this release does not know the row's kind.
+    """Handles a row of a broker's report that has a kind unknown to this release, by storing it in `broker` as a
+    generic problem.
 
-    Returns False if the row cannot be stored even in that form.
+    Returns False if the row lacks even the fields for that.
     """
     data = _format_json(row)
     try:

@@ -43,8 +43,8 @@ class Finding(NamedTuple):
     tracked_as: Kind | None = None
     """The kind under which `doctor --watch` tracks this finding, if it differs from `kind`.
 
-    For example, if a stuck consumer later dies, the finding gets another `kind`. It is still the same problem, and must
-    not be reported as resolved.
+    For example, when a stuck consumer dies, its finding changes to another `kind`. Tracking both under one kind keeps
+    the watcher from reporting the problem as resolved.
     """
     user: str | None = None
     """The user whose requests are refused."""
@@ -54,7 +54,7 @@ class Finding(NamedTuple):
     `problems.py` uses them to combine findings with the same cause.
     """
     last_resort: str = ""
-    """The part of the remedy that applies if `nodes` never come back."""
+    """The advice for the case that the failed `nodes` never come back."""
 
     @property
     def key(self) -> FindingKey:

@@ -41,14 +41,14 @@ class Urgency(Enum):
     WARNING = "warning"
     VARIES = "varies"
     SENT_NOTE = "note, sent"
-    """A note that `doctor --watch` sends as an alert.
+    """A note for which `doctor --watch` sends an alert.
 
-    Making it a warning would change the exit code of plain `doctor`, on which scripts rely.
+    It is not a warning because warnings change the exit code of `doctor`, on which scripts rely.
     """
     NOTE_SENT_AFTER_INIT = "note, sent after `init`"
-    """A note that `doctor --watch` sends as an alert only if the finding's `topic` is set.
+    """A note for which `doctor --watch` sends an alert only if the finding's `topic` is set.
 
-    That is the case in a cluster from `barnabas init`.
+    That field is set in clusters that `barnabas init` has set up.
     """
     NOTE = "note"
 

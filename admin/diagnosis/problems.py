@@ -67,10 +67,10 @@ def _describe_down_nodes(findings: Sequence[Finding], snapshot: Snapshot) -> Pro
 
 
 def _list_last_resorts(findings: Sequence[Finding]) -> list[str]:
-    """Returns the advice for the case that the failed nodes never come back (`Finding.last_resort`).
+    """Returns the findings' advice for the case that the failed nodes never come back (`Finding.last_resort`).
 
-    Of the findings that have such advice, only the most severe are used. Advice from milder findings could be wrong:
-    for example, a node cannot be replaced while its partitions are offline.
+    If several findings have such advice, only the most severe findings are used. A milder finding might advise
+    replacing a node, for example, which is impossible while its partitions are offline.
     """
     found = [each for each in findings if each.last_resort]
     return list(dict.fromkeys(each.last_resort for each in found if each.severity is found[0].severity))

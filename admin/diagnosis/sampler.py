@@ -88,7 +88,10 @@ class ClusterSampler:
         return OffsetSample(at_s, ends, positions, states, silent, self._types, self._non_consumers, subscriptions)
 
     def _ask(self, broker: int, request: Callable[[], T]) -> T:
-        """Runs a request to a broker with a timeout, failing at once if it recently timed out. Raises ClientError."""
+        """Calls `request`, which sends a request to `broker`, with a short timeout. Raises ClientError.
+
+        If that broker has timed out recently, the same error is raised at once instead, unless it is the only broker.
+        """
         begun_s = self._clock()
         until_s, failure = self._timed_out.get(broker, (begun_s, None))
         if failure is not None and begun_s < until_s and len(self.snapshot.brokers) > 1:

@@ -19,7 +19,7 @@ QUEUED_MAX: Final = 100
 FIRST_RETRY_S: Final = 1.0
 LONGEST_RETRY_S: Final = 300.0
 ATTEMPTS_BEFORE_NEXT: Final = 10
-"""How often a message may fail before it is dropped in favour of a newer one.
+"""The number of failed deliveries after which a message is dropped, provided that a newer message is waiting.
 
 The receiver may be rejecting only this one message. Little is lost, because each message lists all current problems.
 """
@@ -39,10 +39,9 @@ class Outbox:
 
     @property
     def is_idle(self) -> bool:
-        """Whether nothing is queued or being delivered.
+        """Whether no message is queued or being delivered.
 
-        After `send`, True means that the newest message was delivered, because the newest message is retried until it
-        succeeds.
+        The newest message is never dropped. So if this is True after `send`, that message has been delivered.
         """
         with self._changed:
             return not self._is_busy and not self._queue

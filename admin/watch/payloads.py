@@ -96,10 +96,10 @@ def _build_teams(notification: Notification) -> Payload:
 
 
 def _build_workflow(notification: Notification) -> Payload:
-    """Builds a payload for a Microsoft workflow, with both the Teams card and the plain JSON fields.
+    """Builds a payload for a Microsoft workflow, with both a Teams card and the plain JSON fields.
 
-    The URL does not show whether it belongs to the standard Teams workflow, which reads the card, or to a custom
-    workflow.
+    The standard Teams workflow reads the card, but a custom workflow may read the fields. The webhook URL does not show
+    which of the two it is.
     """
     return Payload(json.dumps(json.loads(notification.to_json()) | json.loads(_build_teams(notification).body)))
 

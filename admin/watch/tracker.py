@@ -31,7 +31,9 @@ CHECKS_PER_REBALANCE_READ: Final = 10
 class _Problem:
     finding: Finding
     gaps: frozenset[str] | None
-    """What could not be checked when this problem was last found, as in `Check.gaps`."""
+    """The brokers and other parts of the cluster that were not checked when this problem was last found. See
+    `Check.gaps`.
+    """
     lasted_s: float = 0.0
     absent_since_s: float | None = None
     is_unchecked: bool = False
@@ -136,9 +138,9 @@ class ProblemTracker:
         self._checked_s = now_s
 
     def _remove_ended(self, now_s: float) -> list[_Problem]:
-        """Removes the problems that have been absent long enough to count as resolved.
+        """Stops tracking the problems that have been absent long enough to count as resolved.
 
-        Returns the removed problems that had been reported earlier.
+        Returns those among them for which an alert was sent, so that the caller can announce that they are resolved.
         """
         problems = self._problems
         absences = {
@@ -170,10 +172,10 @@ class ProblemTracker:
 
 
 def _is_hidden(problem: _Problem, check: Check) -> bool:
-    """Whether `check` may have missed a known problem because it could not examine the whole cluster.
+    """Whether a known problem may be absent from `check` only because the check could not see the whole cluster.
 
-    A part of the cluster that cannot be examined is normally reported as a problem itself. So if the check reports no
-    problems at all, the user has excluded that part with `--ignore`, and the check counts as complete.
+    An unreachable part of the cluster is normally reported as a problem itself. If the check has no problems at all,
+    the user must have excluded that part with `--ignore`. The gap is then disregarded.
     """
     if check.gaps is None:
         return problem.gaps is not None

@@ -36,7 +36,7 @@ class QuorumUnreachableError(UnreachableError):
 
 
 def needed_in_sync(client: Client, topics: Collection[str]) -> dict[str, int]:
-    """Returns the ISR size that each topic needs to accept records with acks=all."""
+    """Returns, by topic, the number of in-sync replicas that a write with acks=all needs."""
     found = describe_configs(client, [Resource(TOPIC, topic) for topic in topics], keys=[MIN_ISR])
     return {resource.name: int(entries[0].value or 1) for resource, entries in found.items() if entries}
 

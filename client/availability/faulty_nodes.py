@@ -9,9 +9,9 @@ from client.node_health import find_unreachable
 from protocol.extensions.node_health import HealthReport, ListenerRole, without_listeners_lost_by_all
 
 SUSPECT_AFTER_MS: Final = 4000
-"""How long a disk or listener must have been failing for `can-stop` to count its node as faulty.
+"""How long a disk or listener must have been failing before `can-stop` counts its node as faulty.
 
-This is shorter than the controller's own limit, because a false alarm here only postpones stopping a node.
+The controller waits longer before it acts. Here a false alarm costs little, because it only delays stopping a node.
 """
 
 

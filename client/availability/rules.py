@@ -26,8 +26,8 @@ from protocol.messages.describe_quorum import DescribeQuorumResponse
 FETCH_WAIT_MS: Final = 500
 """How long the quorum's leader may delay its response to a metadata fetch.
 
-The leader may record the time of the fetch only when it responds. So a node can seem alive for this long after it has
-died.
+The leader may record a fetch's time only when it responds. So a dead node's last fetch time can be this much later than
+its death.
 """
 PATIENCE_MS: Final = 4000
 """How long a node may go without fetching metadata before it counts as down."""
@@ -45,9 +45,9 @@ ALLOW_MIN_ISR_EQUALS_REPLICAS: Final = "allow-min-isr-equals-replicas"
 
 
 class Allowances(NamedTuple):
-    """The kinds of unavailability that the operator has agreed to accept while nodes are stopped.
+    """The risks that the operator accepts when stopping a node, such as taking a single-replica partition offline.
 
-    These are the cases that waiting cannot fix, such as a partition with a single replica.
+    Only risks that waiting would not remove can be accepted.
     """
 
     single_replica: bool = False
@@ -133,7 +133,8 @@ class LivenessMonitor:
     def observe(self, quorum: DescribeQuorumResponse.PartitionData, expected: Collection[int] = ()) -> Liveness | None:
         """Processes one DescribeQuorum response, and returns which nodes are running.
 
-        Returns None if another response is needed to decide about a voter or one of the `expected` nodes.
+        Returns None while it is too early to tell for some voter or some node in `expected`. The caller must then call
+        again with a newer response.
         """
         voters = frozenset(each.replica_id for each in quorum.current_voters)
         observers = frozenset(each.replica_id for each in quorum.observers)
@@ -176,10 +177,11 @@ def find_obstacles(
     liveness: Liveness | None,
     allowances: Allowances,
 ) -> list[Obstacle]:
-    """Returns the reasons why the `stopping` nodes cannot stop safely: everything that would then be unavailable.
+    """Returns the reasons why the `stopping` nodes cannot stop safely, or an empty list if they can.
 
-    This includes anything that is unavailable already. `down` maps the brokers that are not running to the reason; the
-    metadata may still list them as in sync. `liveness` is None for a cluster without a KRaft quorum.
+    A partition or quorum that would be unavailable afterwards is a reason, even if it is unavailable already. `down`
+    maps the id of each broker that is not running to an explanation. The metadata may still list these brokers as in
+    sync. `liveness` is None for a cluster without a KRaft quorum.
     """
     found = [] if liveness is None else list(_check_quorum(stopping, liveness))
     for each in partitions:

@@ -57,9 +57,9 @@ class ClusterSource(QuorumSource, Protocol):
     async def brokers(self) -> Mapping[int, RegisteredBroker]: ...
 
     async def directories(self, brokers: Set[int]) -> Mapping[int, Sequence[Directory]]:
-        """Returns the log directories of each of `brokers` that responds.
+        """Returns the log directories of the `brokers`, by broker id. Brokers that do not respond are left out.
 
-        If none of a broker's directories is full or offline, their lists of replicas may be empty.
+        The directories need to list their replicas only if the broker has a full or offline directory.
         """
         ...
 
@@ -183,20 +183,20 @@ def _may_share_host(node: int, other: int, brokers: Mapping[int, RegisteredBroke
 
 
 def _may_be_companion(node: int, silent: int, own: Sequence[Directory], is_companion: IsCompanion) -> bool:
-    """Whether the unresponsive broker `silent` might belong to the same service as `node`, and so stop with it.
+    """Whether the unresponsive broker `silent` may run in the same system service as `node`, and so stop with it.
 
-    This matters because `silent` may only be restarting, and may still count as a voter. Its log directories are
-    unknown, so the decision is based on `own`, the log directories of `node`. If `own` is empty, the decision is based
-    only on the two node ids.
+    This matters because `silent` may only be restarting, and may still count as a voter. It cannot be asked for its log
+    directories. So the guess uses the two node ids, and the log directories of `node` (`own`) if there are any.
     """
     return is_companion(silent, node, [each.path for each in own] or [folder_of(".", node)])
 
 
 def _why_unwritable(name: TopicPartition, directories: Sequence[Directory]) -> str | None:
-    """Returns why a broker cannot write to its replica of a partition, or None if it can.
+    """Returns `disk full` or `log directory offline` if a broker cannot write to its replica of a partition, or else
+    None.
 
-    `directories` are the broker's log directories. An offline directory lists no replicas. So if the replica is not
-    listed anywhere and a directory is offline, that is the reason. If none is offline, the disk is assumed to have been
+    `directories` are the broker's log directories. The replica may be listed in none of them. It is then assumed to be
+    in an offline directory, since those list no replicas. If no directory is offline, the disk is assumed to have been
     too full to create the replica.
     """
     holding = [each for each in directories if name in each.sizes and not each.error]

@@ -48,7 +48,7 @@ PENDING_S: Final = 0.2
 PAUSE_S: Final = 1.0
 """The backoff after a failure, and between checks for a missing topic."""
 SILENCE_S: Final = 10.0
-"""How long all partition leaders may be unresponsive before a poll without records raises the last error."""
+"""How long the partitions' leaders may all fail to respond before an empty poll raises the last error."""
 REBALANCE_MS: Final = 60_000
 JOIN_S: Final = 305.0
 """The timeout for joining a group. A join waits for the slowest member, and a Java consumer may take five minutes."""
@@ -104,14 +104,15 @@ class Consumer:
         self._used_s = clock()
         self._topics_checked_s = -math.inf
         self._silence: tuple[float, str] | None = None
-        """The time since which the partitions' leaders have not responded, and the last cause; None while they
-        respond.
-        """
+        """While no partition leader responds: the time when that began, and the last error text. Otherwise None."""
         self.last_error: ClientError | None = None
         """The reason why the last `maintain` failed."""
 
     def adopt(self, of_client: Settings) -> None:
-        """Switches to the credentials of the user's latest request, and marks the consumer as in use. Thread-safe."""
+        """Switches to the credentials in `of_client`, and marks the consumer as in use. Thread-safe.
+
+        The REST proxy passes the credentials of the user's latest HTTP request.
+        """
         self._used_s = self._clock()
         self._client.adopt(of_client)
         self._patient.adopt(of_client)
@@ -172,9 +173,9 @@ class Consumer:
     ) -> PollResult[T]:
         """Returns the next records. The positions move only when the caller passes the result to `advance`.
 
-        If no records are available yet, it returns an empty result at once, and `waiting_for` tells when to poll again.
-        Once it has one record, it waits for a total of `min_bytes`. If `min_bytes` is zero or negative, it instead
-        waits for as long as more records keep arriving.
+        If there are no records yet, returns an empty result at once; `waiting_for` then tells when to poll again. After
+        the first record, waits up to `timeout_s` for a total of `min_bytes`. If `min_bytes` is not positive, waits only
+        while more records keep arriving.
         """
         if self._subscription is None and not self._assigned:
             raise IllegalStateError("Consumer is not subscribed to any topics or assigned any partitions")
@@ -197,9 +198,9 @@ class Consumer:
                 return result
 
     def waiting_for(self) -> tuple[list[Connection], float]:
-        """Returns the connections and the timeout in seconds to wait for after an empty poll.
+        """Returns what to wait for after an empty poll: some connections, and a timeout in seconds.
 
-        Poll again when one is readable, the time has passed, or `state` has changed.
+        Poll again when a connection is readable, the timeout has passed, or `state` has changed.
         """
         return self._reader.waiting_for()
 
@@ -336,10 +337,11 @@ class Consumer:
             self._committed.pop(partition, None)
 
     def _find_positions(self) -> None:
-        """Sets the start position of newly assigned partitions: the committed offset, or else by `auto_offset_reset`.
+        """Sets the start position of each newly assigned partition to its committed offset. Without one,
+        `auto_offset_reset` decides.
 
-        If an open transaction is committing a partition's offset, that partition waits for the outcome (KIP-447).
-        Otherwise its records could be delivered twice.
+        If an open transaction is committing an offset for a partition, that partition waits until the transaction ends
+        (KIP-447). Otherwise its records could be delivered twice.
         """
         new = set(self._assigned) - self._buffer.positions().keys()
         if not new:
@@ -379,9 +381,10 @@ class Consumer:
                 self.commit()
 
     def _fill(self, result: PollResult[T], deadline: float, min_bytes: int) -> bool:
-        """Fills a poll result with buffered and fetched records.
+        """Fills a poll result with buffered and newly fetched records.
 
-        Returns False, and leaves the result empty, if the partitions have changed meanwhile.
+        Returns False, and empties the result, if a rebalance or a log truncation has made the records invalid
+        meanwhile.
         """
         self._buffer.begin(result)
         partitions = self._buffer.positions().keys()

@@ -23,9 +23,9 @@ T = TypeVar("T")
 RECORDS_MAX: Final = 10_000
 """The most records in one poll, however small they are."""
 OVERHEAD_BYTES: Final = 2 << 20
-"""How far the raw fetched bytes may exceed a poll's size limit before the poll ends.
+"""How far the fetched bytes may exceed a poll's size limit before the poll ends.
 
-The size limit counts only the keys and values of delivered records, so without this second limit, headers and aborted
+The size limit counts only the keys and values that are delivered. Without this second limit, headers and aborted
 records could take unlimited memory.
 """
 
@@ -132,7 +132,10 @@ class FetchBuffer:
         return {partition: state.epoch for partition, state in self._states.items()}
 
     def seek(self, offsets: Mapping[TopicPartition, int], epochs: Mapping[TopicPartition, int] | None = None) -> None:
-        """Adds partitions, or moves their positions. Earlier poll results can no longer advance these partitions."""
+        """Sets the positions of partitions, adding any that are new.
+
+        Passing an earlier poll result to `advance` no longer moves these partitions.
+        """
         for partition, offset in offsets.items():
             self.changes += 1
             self._reader.drop(partition)
@@ -223,10 +226,10 @@ class FetchBuffer:
             result.failure = RefusedError(code, text, "read", topic=partition.topic)
 
     def _handle_truncation(self, result: PollResult[T], state: _PartitionState, fetched: Fetched) -> None:
-        """Handles a log truncation that the reader has detected, by dropping the partition's buffered records.
+        """Drops a partition's buffered records after the reader has found that its log was truncated.
 
-        If the log was truncated to below the position, the position moves back. Without an offset reset policy, the
-        poll fails instead.
+        If the log now ends before the consumer's position, the position moves back to that end. If the consumer has no
+        offset reset policy, the poll fails instead.
         """
         partition, is_behind = fetched.partition, fetched.start < state.offset
         state.fetched = []

@@ -69,7 +69,7 @@ class Version(Definition, frozen=True, kw_only=True):
 class AnnotatedVersion(Version, frozen=True, kw_only=True):
     """A subject's version together with its metadata and rule set.
 
-    A schema id identifies all three, and not only the schema text.
+    The same schema text with different metadata or rules gets a different schema id.
     """
 
     metadata: dict[str, Any] | None = None
@@ -145,8 +145,8 @@ class Registry:
     def definition(self, schema_id: SchemaId, subject: str | None = None) -> Definition:
         """Fetches a schema by id or GUID.
 
-        An id is unique only within a schema context. The registry uses `subject` to find that context, even if the
-        subject has no context prefix.
+        An id is unique only within one schema context. Pass `subject` to help the registry find the right context; the
+        subject needs no context prefix for that.
         """
         if isinstance(schema_id, str):
             return self._ask(Definition, "GET", f"/schemas/guids/{_part(schema_id)}")
@@ -330,10 +330,10 @@ class Registry:
         self._transport.ask("DELETE", _config(subject))
 
     def _delete(self, response_type: type[T], path: str, permanent: bool) -> T:
-        """Sends a deletion request.
+        """Sends a request that deletes a subject or a version.
 
-        If the deletion fails because other schemas refer to this one, the registry does not say which. This method
-        looks them up and adds them to the error.
+        The registry refuses to delete a schema that other schemas refer to, but does not name them. This method looks
+        them up, and adds them to the error.
         """
         try:
             return self._ask(response_type, "DELETE", path, permanent=permanent)

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 
 PAUSE_S: Final = 30.0
 MISSES_FREE: Final = 20
-"""How many lookups of unknown schema ids the keys or the values of one topic may cause in a burst.
+"""How many unknown schema ids may be looked up without delay, separately for each topic's keys and for its values.
 
 After that, one more lookup is allowed every MISS_S seconds.
 """
@@ -104,9 +104,9 @@ class Serde:
         """After the registry has failed: (the time until which it is not called again, the error text)."""
         self._unknown: Cache[tuple[SchemaId, Source | None], tuple[float, str]] = Cache(REMEMBERED_MAX)
         self._misses_paid: Cache[Source | None, float] = Cache(REMEMBERED_MAX)
-        """The state of the rate limit on lookups of unknown schema ids.
+        """The state of the rate limit on lookups of unknown schema ids, by source (a topic's keys, or its values).
 
-        For the keys or the values of each topic, it has the time from which a full burst of lookups is allowed again.
+        Each value is the time at which the source has its full allowance of MISSES_FREE lookups again.
         """
 
     def decode(self, data: bytes | None, source: Source | None = None, headers: Headers = ()) -> Decoded | None:
@@ -145,10 +145,11 @@ class Serde:
         return framed(target.schema_id, self._encode_payload(text, target)[1])
 
     def encode_part(self, text: bytes, target: Target, part: str, headers: Headers) -> tuple[bytes, Headers]:
-        """Encodes JSON text as a record's `key` or `value`, and returns the data and the record's new headers.
+        """Encodes JSON text as a record's key or value. `part` is `key` or `value`. Returns the data and the new
+        headers.
 
-        If the record already has a header that names a schema, that header is updated, because consumers prefer it to
-        an id in the data. If the schema is identified by a GUID, such a header is added.
+        The schema id normally goes into the data. It goes into a record header instead if it is a GUID, or if the
+        record already has such a header. Consumers prefer the header, so an old one must not be left unchanged.
         """
         header = schema_header(part, headers)
         if header is None and isinstance(target.schema_id, int):

@@ -48,10 +48,10 @@ def framed(schema_id: SchemaId, payload: bytes) -> bytes:
 
 
 def schema_id_in(data: bytes | None) -> int | None:
-    """Returns the id that a key or a value begins with; None if it is not in the wire format.
+    """Returns the schema id at the start of a key or value, or None if the data is not in Confluent's wire format.
 
-    Id 0 is not accepted, because registries count from 1. This keeps small 8-byte integers, which are common keys, from
-    being mistaken for the wire format.
+    Id 0 gives None too, because registries count from 1. A small 8-byte integer, a common kind of key, would otherwise
+    look like data with id 0.
     """
     if not data or data[0] or len(data) < HEAD_BYTES:
         return None

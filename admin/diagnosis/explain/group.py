@@ -45,7 +45,9 @@ class Lag(msgspec.Struct, kw_only=True):
     """The member that the partition is assigned to, if any."""
     has_leader: bool = True
     is_held_back: bool = False
-    """Whether the group has read up to the last stable offset, and an open transaction blocks the remaining records."""
+    """Whether an open transaction keeps the group from reading further. The group has reached the last stable
+    offset.
+    """
     has_moved: bool = False
     """Whether the committed offset moved between two samples."""
     time: TimeLag | UnsetType = UNSET
@@ -90,7 +92,7 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     last_change: MemberChange | UnsetType = UNSET
     """The last rebalance in which members joined or left.
 
-    A later rebalance may have followed: in a cooperative group, one new member causes two rebalances.
+    This may not be the group's latest rebalance. In a cooperative group, for example, one new member causes two.
     """
     generations_seen: int = 0
     """The number of the group's rebalances that `__consumer_offsets` shows since `seen_since_ms`."""
@@ -109,9 +111,9 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     unowned: list[str] | UnsetType = UNSET
     """The subscribed partitions that are assigned to no member, although the group is stable."""
     type: str | UnsetType = UNSET
-    """The group's type.
+    """The group's type, such as `share`. Unset for consumer groups.
 
-    For consumer groups, this field is unset, and so are `protocol`, `shares`, `dead_letter_topic` and `tasks`.
+    The fields `protocol`, `shares`, `dead_letter_topic` and `tasks` are unset for them too.
     """
     protocol: str | UnsetType = UNSET
     """For a classic group that reads no topics, its protocol type, such as `connect`."""

@@ -118,9 +118,9 @@ def _describe_lag(facts: GroupFacts) -> Iterator[str]:
 
 
 def _describe_state(lag: Lag, facts: GroupFacts) -> str:
-    """Returns text that describes the consumer of a lagging partition and its progress.
+    """Returns a phrase about who reads a lagging partition, such as `assigned to X, which has stopped`.
 
-    The caller lists partitions that get the same text in one sentence.
+    The caller combines the partitions with the same phrase into one sentence.
     """
     if lag.is_held_back and not lag.has_moved:
         return "all of them are behind an open transaction"

@@ -48,7 +48,9 @@ class InFlightRange(msgspec.Struct, kw_only=True):
 
 
 class LockTimeout(msgspec.Struct, kw_only=True):
-    """The last time that a share group member's record lock expired in a partition."""
+    """The most recent case in a partition in which a share group member failed to acknowledge records before their lock
+    expired.
+    """
 
     ago_ms: int
     records: int

@@ -79,10 +79,10 @@ def _of_listener(probe: AccessProbe, broker: Broker, snapshot: Snapshot) -> Iter
 def _of_closed_port(
     probe: AccessProbe, broker: Broker, snapshot: Snapshot, name: str, subject: str
 ) -> Iterator[Finding]:
-    """Yields a finding for a client port that this machine cannot reach, unless other nodes already report it.
+    """Yields a finding for a broker's client port that this machine cannot connect to.
 
-    If another node can reach the port, the failure is reported only as unchecked, because the cause may be this
-    machine's own network.
+    Yields nothing if the other nodes' reports already produce that finding. If another node can connect to the port,
+    the fault may be in this machine's network. The finding then only says that the port could not be checked.
     """
     wanted = broker.id, CLIENTS_LISTENER
     by_peers = [each for peer in snapshot.brokers for each in peer.health.report.listeners]

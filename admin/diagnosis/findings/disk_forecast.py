@@ -36,10 +36,10 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def find_undecided(snapshot: Snapshot) -> Iterator[FindingKey]:
-    """Yields the finding key for "this disk will soon be full", for each log directory where that is unknown.
+    """Yields the key of the finding "this disk will soon be full" for each log directory that has no forecast yet.
 
-    A broker has no forecast of its disk usage for up to a day after a restart. Until then, the problem can be neither
-    confirmed nor ruled out.
+    After a restart, a broker needs up to a day to forecast its disk usage. Until then, `doctor --watch` must not treat
+    an earlier alert as resolved.
     """
     for broker in snapshot.brokers:
         for each in broker.log_dirs:

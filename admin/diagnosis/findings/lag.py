@@ -102,9 +102,10 @@ def _describe_backlog(backlog: Backlog, snapshot: Snapshot) -> Finding:
 
 
 def find_undecided(snapshot: Snapshot) -> Iterator[FindingKey]:
-    """Yields the keys of the lag findings that can be neither confirmed nor ruled out yet.
+    """Yields the keys of the lag findings for which there is not enough data yet, so that they do not count as
+    resolved.
 
-    This happens while a group's coordinator has only just begun to sample its offsets.
+    Data is lacking if a group's coordinator has only just begun to sample the group's offsets.
     """
     yield from ((kinds.GROUP_STUCK, "", each.group) for each in snapshot.backlogs)
     for each in snapshot.lags:

@@ -30,9 +30,9 @@ MACHINES_MIN: Final = 3
 In a smaller cluster, the findings about machine loss are notes instead of warnings.
 """
 _UNAVOIDABLE: Final = Allowances(single_replica=True, min_isr_equals_replicas=True)
-"""The risks that the check for machine loss ignores, such as a topic with a single replica.
+"""The risks to ignore when checking whether the cluster survives the loss of a machine, such as single-replica topics.
 
-No replica placement can fix them, and other findings already report them.
+Moving replicas cannot remove these risks, and other findings already report them.
 """
 
 

@@ -86,10 +86,10 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _has_note(key: RefusalKey) -> bool:
-    """Whether a single refused request of this kind is already reported, as a note.
+    """Whether `doctor` shows a note after even one rejected request of this kind.
 
-    This is True for ACL denials and for rejected group members. It is False for a fenced static member, because fencing
-    is normal when a new instance starts before the old one stops.
+    It does for ACL denials and for rejected group members. Fenced static members are an exception, because fencing is
+    normal when a new instance starts before the old one stops.
     """
     return key.kind is RefusalKind.DENIAL or find_member_cause(key) not in (None, MemberCause.INSTANCE_ID_FENCED)
 

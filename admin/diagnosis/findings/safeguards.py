@@ -24,9 +24,9 @@ from protocol.ids import TopicPartition
 
 
 class Case(NamedTuple):
-    """The facts needed to write the remedy for an active data safeguard.
+    """The facts needed to write the remedy for a safeguard, a protection against data loss that a broker has activated.
 
-    A finding may cover several things, such as several partitions. `subject` is then the first of them.
+    If the finding covers several partitions or other things, `subject` names the first.
     """
 
     snapshot: Snapshot
@@ -149,9 +149,9 @@ def _recover_records(case: Case) -> str:
 
 
 def _keep_one_history(case: Case) -> str:
-    """Returns the remedy for a partition in which a repair has found differing replicas.
+    """Returns the remedy for a partition whose replicas have different records.
 
-    It is used while the brokers that have those replicas are still unknown.
+    This remedy is for the case that it is not yet known which brokers' replicas differ.
     """
     return join_steps(
         advise("compare the replicas", case.command("cluster", "scrub")),

@@ -34,9 +34,9 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def last_pass_age_s(snapshot: Snapshot) -> float | None:
-    """Returns the age of the least recent of the brokers' last completed scrub passes.
+    """Returns the longest time that any broker has gone since it last completed a scrub of its logs.
 
-    None if some broker has not completed a pass yet.
+    Returns None if some broker has not completed one yet.
     """
     ages = [each.scrub.age_s for each in snapshot.brokers if each.scrub is not None and each.scrub.age_s is not None]
     return max(ages) if ages and len(ages) == len(snapshot.brokers) else None
