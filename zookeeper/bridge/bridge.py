@@ -54,9 +54,7 @@ SHARE_OF_TIME: Final = 10
 This limits the load on a slow cluster.
 """
 
-_PASSWORDS: Final = (
-    "the nodes in ZooKeeper do not hold enough of a password to set it; use kafka-configs --bootstrap-server"
-)
+_PASSWORDS: Final = "SCRAM passwords cannot be set through ZooKeeper; use kafka-configs --bootstrap-server"
 
 
 class Bridge:
@@ -108,10 +106,10 @@ class Bridge:
             self._report(f"znodes changed concurrently, so polling again: {error}")
         except DisconnectedError:
             self._last = None
-            self._report("ZooKeeper does not answer; waiting")
+            self._report("ZooKeeper is not responding; waiting")
             return PAUSE_S
         except ClientError as error:
-            self._report(f"the cluster does not answer; waiting: {error}")
+            self._report(f"the cluster is not responding; waiting: {error}")
             self._without_cluster()
             return PAUSE_S
         return PAUSE_S / SHARE_OF_TIME
@@ -137,7 +135,9 @@ class Bridge:
         self._seen_s = self._clock()
         self._took_s = self._seen_s - began_s
         if cluster.cluster_id != self._cluster_id:
-            raise BridgeError(f"the brokers are of another cluster now: {cluster.cluster_id}, not {self._cluster_id}")
+            raise BridgeError(
+                f"the brokers now belong to another cluster: {cluster.cluster_id}, not {self._cluster_id}"
+            )
         requests = self._mirror(cluster, last, changed)
         are_done = [self._execute(admin_request) for admin_request in requests]
         self._last = cluster if all(are_done) else None
@@ -187,7 +187,7 @@ class Bridge:
                 BROKER_CONFIGS
             ):
                 raise
-            self._report(f"not done yet, since the broker does not answer: {what}")
+            self._report(f"not done yet, because the broker is not responding: {what}")
             return False
         else:
             self._echo(f"done: {what}")
@@ -240,7 +240,7 @@ def execute(request: Operation, client: Client) -> list[str]:
     match request:
         case CreateTopic():
             if not request.assignment:
-                raise InvalidRequestError("its node does not give replicas to partitions from 0 on")
+                raise InvalidRequestError("its znode has no valid replica assignment, with partitions numbered from 0")
             try:
                 create_topic(client, NewTopic(request.name, assignment=request.assignment, configs=request.config))
             except RefusedError as error:
@@ -274,7 +274,7 @@ def _alter(request: Alter, client: Client) -> list[str]:
             found = find_broker_key(key)
             if found is not None and found.is_sensitive:
                 raise InvalidRequestError(
-                    f"{key} is encrypted there for brokers of Apache Kafka: set it with kafka-configs here"
+                    f"{key} is a password, which cannot be set through ZooKeeper; use kafka-configs --bootstrap-server"
                 )
     type_ = TOPIC if folder == TOPIC_CONFIGS else BROKER
     alter_configs(client, Resource(type_, "" if name == DEFAULT else name), request.changes, request.deletions)

@@ -57,14 +57,14 @@ def why_not_here(cluster_id: str, tree: Tree, session: int) -> str | None:
     """
     found = content(node.data).get("id") if (node := tree.get(CLUSTER_ID)) else None
     if found is not None and found != cluster_id:
-        return f"it belongs to another cluster: {found}, and the brokers are of {cluster_id}"
+        return f"it belongs to another cluster: {found}, but the brokers belong to {cluster_id}"
     for name in tree.children(BROKERS):
         if _is_foreign(tree, f"{BROKERS}/{name}", session):
             return f"broker {name} of Apache Kafka is registered there"
     if _is_foreign(tree, CONTROLLER, session):
         return "a controller of Apache Kafka is registered there"
     if BRIDGE not in tree and (found is not None or [*tree.children("/brokers/topics")]):
-        return "it has the metadata of a cluster, which no bridge wrote"
+        return "it has cluster metadata that was not written by a bridge"
     return None
 
 

@@ -33,7 +33,7 @@ def connect(address: str, login: Login = Login(), session_s: float = SESSION_S) 
             raise BridgeError(NOT_AUTHORIZED) from error
         except KazooException as error:
             why = str(error) or type(error).__name__
-            raise BridgeError(f"ZooKeeper at {address}: /{chroot} cannot be made ({why})") from error
+            raise BridgeError(f"ZooKeeper at {address}: cannot create /{chroot} ({why})") from error
         finally:
             top.stop()
             top.close()
@@ -45,7 +45,7 @@ def _start_client(where: str, address: str, login: Login, session_s: float) -> K
     try:
         client.start(timeout=CONNECT_S)
     except AuthFailedError as error:
-        raise BridgeError(f"ZooKeeper at {address} refuses the login") from error
+        raise BridgeError(f"ZooKeeper at {address} rejected the login") from error
     except (KazooTimeoutError, KazooException, OSError) as error:
-        raise BridgeError(f"ZooKeeper at {address} does not answer within {CONNECT_S:g} s") from error
+        raise BridgeError(f"ZooKeeper at {address} did not respond within {CONNECT_S:g} s") from error
     return client

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-NOT_AUTHORIZED: Final = "ZooKeeper refuses this user: name another one with --jaas or --digest"
+NOT_AUTHORIZED: Final = "ZooKeeper denied access to this user: log in as another one with --jaas or --digest"
 
 
 class BridgeError(Exception):

@@ -129,8 +129,8 @@ class Session:
         reason = why_not_here(cluster_id, tree, self.id)
         if reason is not None:
             raise BridgeError(
-                f"nothing is written to this ZooKeeper: {reason}. Give the bridge a place of its own there: "
-                "HOST:PORT/barnabas, and the same address to the tools"
+                f"the bridge will not write to this ZooKeeper: {reason}. Give the bridge its own chroot, such as "
+                "HOST:PORT/barnabas, and point the tools to the same address"
             )
 
     def _names(self, path: str) -> list[str]:

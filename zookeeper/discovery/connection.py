@@ -50,8 +50,8 @@ PROBE_S: Final = 1.0
 HANDSHAKE_S: Final = 10.0
 RESPONSE_TIMEOUT_S: Final = 3.0
 _NEEDS_LOGIN: Final = (
-    "it refuses the ACL of a new znode: zookeeper.set.acl=true needs a login to ZooKeeper. Name a JAAS file with a "
-    "section Client in KAFKA_OPTS, or set zookeeper.set.acl=false"
+    "it rejected the ACL of a new znode: zookeeper.set.acl=true needs a login to ZooKeeper. Set a JAAS file with a "
+    "Client section in KAFKA_OPTS, or set zookeeper.set.acl=false"
 )
 
 
@@ -200,7 +200,7 @@ class ZooKeeperConnection:
         except (NoAuthError, AuthFailedError, SessionClosedRequireSaslError) as error:
             self.close()
             raise AccessDeniedError(
-                "it refuses this login: name a JAAS file with a section Client in KAFKA_OPTS"
+                "it rejected this login: set a JAAS file with a Client section in KAFKA_OPTS"
             ) from error
         except InvalidACLError as error:
             self.close()
@@ -231,8 +231,8 @@ def _describe_failure(error: Exception) -> str:
     if isinstance(error, OSError):
         return cause_of(error)
     if isinstance(error, (*LOST, ConnectionClosedError)):
-        return "it does not answer"
-    return f"it refuses a request with {type(error).__name__}"
+        return "it is not responding"
+    return f"a request failed with {type(error).__name__}"
 
 
 def _local_host(server: tuple[str, int]) -> str:

@@ -116,7 +116,7 @@ class RosterSync:
             await self._follow(view)
         except DisconnectedError as error:
             self._bridging.stop()
-            self._report(f"{error}. The cluster continues with the last addresses")
+            self._report(f"{error}. The cluster continues with the last known addresses")
         is_settled = self._node.why_not_ready() is None and not view.waiting
         if is_settled and not self._has_advised:
             self._has_advised = True
@@ -130,13 +130,15 @@ class RosterSync:
                 raise StartupError(f"ZooKeeper at {self._link.access.address}: {step.reason}")
             case StandAside():
                 self._bridging.stop()
-                self._report(f"{step.reason}. This node continues with the last addresses")
+                self._report(f"{step.reason}. This node continues with the last known addresses")
                 await _in_thread(self._link.hide)
             case KeepRoster() if step.roster == view.roster or await _in_thread(self._link.write, step.roster):
                 self._was_listed = True
                 self._report(None)
                 if view.roster is None or view.roster.cluster_id != step.roster.cluster_id:
-                    logger.warning("ZooKeeper had lost cluster %s, and has it again", step.roster.cluster_id)
+                    logger.warning(
+                        "ZooKeeper had lost the record of cluster %s; it has been restored", step.roster.cluster_id
+                    )
                 await self._keep(step)
                 await _in_thread(self._link.show, own.presence)
                 if not own.presence.leads:
@@ -168,8 +170,8 @@ class RosterSync:
             await _in_thread(self._disk.remember, step.roster)
         if step.lost:
             logger.warning(
-                "voters %s have come back with empty disks, so this node continues as the only voter, and they join "
-                "again. Changes of the metadata that only they had are lost",
+                "voters %s have come back with empty disks, so this node continues as the only voter, and they will "
+                "rejoin. Metadata changes that only they had are lost",
                 ", ".join(map(str, step.lost)),
             )
             lost = (ReplicaKey(each, uuid_from_string(directory)) for each, directory in step.lost.items())
@@ -187,7 +189,7 @@ class RosterSync:
         if trouble is not None and self._trouble is None:
             logger.warning("%s: %s", where, trouble)
         elif trouble is None and self._trouble is not None:
-            logger.info("%s is in use again", where)
+            logger.info("%s is available again", where)
         self._trouble = trouble
 
 
@@ -201,8 +203,8 @@ def advice(given: Mapping[str, str], config: NodeConfig, roster: Roster) -> str:
         if name != "broker.id" and given.get(name) != text and (key := find_key(name)) is not None
     ]
     return (
-        "this cluster needs no ZooKeeper: its nodes only find one another there. To leave it out, restart one node at "
-        f"a time with these settings in place of {CONNECT} and broker.id: {' '.join(needed)}"
+        "this cluster needs no ZooKeeper: its nodes use it only to find each other. To remove it, restart one node "
+        f"at a time with these settings in place of {CONNECT} and broker.id: {' '.join(needed)}"
     )
 
 

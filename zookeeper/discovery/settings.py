@@ -73,8 +73,8 @@ class OldSettings:
         self.ports = {each.port for each in broker.listeners}
         if self.listener.security_protocol.startswith("SASL") and mechanism_of(broker).startswith("SCRAM"):
             raise ConfigError(
-                "sasl.mechanism.inter.broker.protocol: controllers log in as brokers do, and know the users of SCRAM "
-                "only once one of them leads. Use PLAIN, or certificates (SSL)"
+                "sasl.mechanism.inter.broker.protocol: the controllers use this mechanism too, but cannot use SCRAM, "
+                "because its users are unknown until a leader is elected. Use PLAIN, or certificates (SSL)"
             )
 
     def completed(self, place: Placement) -> dict[str, str]:
@@ -143,7 +143,7 @@ def _with_inter_broker_listener(broker: OldBroker) -> OldBroker:
     """
     names = [each.listener_name for each in broker.listeners]
     if not names:
-        raise ConfigError("listeners names no listener")
+        raise ConfigError("listeners must not be empty")
     if "PLAINTEXT" in names or broker.settings.keys() & {INTER_BROKER, "security.inter.broker.protocol"}:
         return broker
     name = "INTERNAL" if "INTERNAL" in names else names[0]  # bitnami/kafka's default

@@ -109,14 +109,15 @@ def with_assigned_id(own: StartingNode, view: View) -> Presence:
 
 def why_not_beside(view: View) -> str:
     if view.has_kafka:
-        return f"it holds a cluster of Apache Kafka. To keep its data: {MIGRATION}. For a new cluster, {OWN_CHROOT}"
-    return f"a bridge shows cluster {view.shown_id} there: {OWN_CHROOT}"
+        return f"it holds an Apache Kafka cluster. To keep its data: {MIGRATION}. For a new cluster, {OWN_CHROOT}"
+    return f"a bridge has registered cluster {view.shown_id} there: {OWN_CHROOT}"
 
 
 def why_not_here(cluster_id: str, theirs: Roster) -> str:
     if theirs.replaces == cluster_id:
         start = (
-            f"cluster {theirs.cluster_id} has replaced cluster {cluster_id} there, to which this node's data belongs"
+            f"cluster {theirs.cluster_id} has replaced cluster {cluster_id} there, but this node's data belongs to "
+            "the old cluster"
         )
     else:
         start = f"it belongs to cluster {theirs.cluster_id}, and this node's data to cluster {cluster_id}"
@@ -125,7 +126,7 @@ def why_not_here(cluster_id: str, theirs: Roster) -> str:
 
 def why_abandoned() -> str:
     return (
-        "the quorum has gone on without this disk, because this node had come back with an empty one. Start with that "
+        "this disk was removed from the quorum when the node restarted with an empty disk. Start with that newer "
         "disk, or with empty directories"
     )
 
@@ -158,9 +159,9 @@ def _check_duplicate_id(own: StartingNode, view: View) -> Wait | Refuse | None:
             continue
         if _rank(other) > _rank(me) and me.token in other.seen:
             cure = "advertised.listeners" if own.member.is_generated else "broker.id"
-            return Refuse(f"another process runs as node {me.node_id}: give each node its own {cure}")
+            return Refuse(f"another process is running as node {me.node_id}: give each node its own {cure}")
         if _rank(other) > _rank(me) or me.cluster_id is None:
-            return Wait(f"the session of another process with id {me.node_id} to end")
+            return Wait(f"the session of another process with id {me.node_id} to expire")
     return None
 
 
@@ -195,8 +196,8 @@ def _with_roster(own: StartingNode, view: View, roster: Roster) -> Decision:
     if with_data:
         running = ", ".join(sorted({str(each.node_id) for each in with_data}))
         return Wait(
-            f"the end of node {running}. All voters of cluster {roster.cluster_id} have lost their disks: bring these "
-            "back, or stop the other nodes, and a new cluster begins"
+            f"node {running} to stop. All voters of cluster {roster.cluster_id} have lost their disks: restore the "
+            "disks, or stop the other nodes to start a new cluster"
         )
     return _found_cluster(own, view, roster)._replace(delays=UNNAMED_DELAYS if missing else 1)
 

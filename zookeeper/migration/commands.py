@@ -76,19 +76,22 @@ class Departure(NamedTuple):
         command = "barnabas migrate zookeeper"
         undo = f"{command} {zookeeper} --undo"
         undo_all = f"{undo} --config node-*.properties broker-*.properties"
-        yield f"The cluster has left ZooKeeper. Its data there is of {self.since}, and no longer used."
+        yield f"The cluster has left ZooKeeper. Its data there dates from {self.since}, and is no longer used."
         if self.old_brokers:
-            yield f"Old brokers were started since, and serve nothing: {some_of(self.old_brokers)}. Stop them."
+            yield (
+                "Old brokers were started after the migration, and cannot serve clients: "
+                f"{some_of(self.old_brokers)}. Stop them."
+            )
         if self.responding:
-            yield f"The move is done: the new nodes answer at {some_of(self.responding)}."
+            yield f"The migration is complete: the new nodes respond at {some_of(self.responding)}."
             final = f"{command} --finalize --bootstrap-server {self.responding[0]}"
-            yield f"To stay, run `{final}`. After that ZooKeeper can be turned off."
-            yield f"To go back instead, stop all nodes, and run `{undo_all}`. Changes since then are kept."
+            yield f"To make it final, run `{final}`. After that ZooKeeper can be turned off."
+            yield f"To roll back instead, stop all nodes, and run `{undo_all}`. Changes since the migration are kept."
             return
         if self.silent:
-            yield f"The new nodes are down, or cannot be reached from here: no answer from {some_of(self.silent)}."
-        yield "To go on, start them with the files that were written then: `barnabas serve node-ID.properties`."
-        yield f"To go back, run `{undo_all}`; if no node was ever started, `{undo} --never-started`."
+            yield f"The new nodes are down, or cannot be reached from here: no response from {some_of(self.silent)}."
+        yield "To continue, start them with the files that the migration wrote: `barnabas serve node-ID.properties`."
+        yield f"To roll back, run `{undo_all}`; if no node was ever started, `{undo} --never-started`."
 
     def refusal(self, zookeeper: str, *reasons: str) -> MigrationError:
         return MigrationError("\n".join(["nothing was written.", *reasons, *self.describe(zookeeper)]))
@@ -166,12 +169,12 @@ def migrate(
         plan = make_plan(tree, brokers, options)
         content = claim(metadata_file(plan.snapshot_id), plan.voters)
         if departed is not None and not is_claimed_with(tree, content):
-            raise departed.refusal(address, "This plan is not the one by which the cluster has left ZooKeeper.")
+            raise departed.refusal(address, "This plan differs from the one with which the cluster was migrated.")
         for line in describe(plan):
             echo(line)
         _check_files(plan, brokers, options, echo)
         if directory is None:
-            echo("Nothing was written: --out DIR does it, once all brokers are stopped.")
+            echo("Nothing was written. To migrate, stop all brokers and add --out DIR.")
             return
         check_stopped(tree)
         # Not that of /controller, which changes with every attempt.
@@ -209,7 +212,7 @@ def undo(
         check_stopped(tree)
         cluster_id = read_cluster_id(tree)
         if nodes[0].barnabas_migrated_cluster != cluster_id:
-            raise MigrationError(f"{address} has cluster {cluster_id}, and the nodes are of another")
+            raise MigrationError(f"{address} has cluster {cluster_id}, but the nodes belong to another cluster")
         if not is_claimed(tree):
             echo(NOT_MIGRATED)
             return
@@ -247,7 +250,7 @@ def _split_configs(configs: Sequence[Path]) -> tuple[list[NodeConfig], list[OldB
         except ConfigError as error:
             raise MigrationError(str(error)) from error
     if not any(node.barnabas_migrated_cluster and node.controller_quorum_voters for node in nodes):
-        raise MigrationError("name the file of a node with --config, as `barnabas migrate zookeeper` has written it")
+        raise MigrationError("--config must include a node's property file that `barnabas migrate zookeeper` wrote")
     return nodes, brokers
 
 

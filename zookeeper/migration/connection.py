@@ -178,11 +178,11 @@ class _translate_errors:
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, _: object) -> None:
         if isinstance(error, NoAuthError | AuthFailedError):
-            why = "it refuses this user: log in as the brokers do (--jaas FILE, or --digest FILE)"
+            why = "it denied access to this user: log in as the brokers do (--jaas FILE, or --digest FILE)"
         elif isinstance(error, InvalidACLError):
             why = INVALID_ACL
         elif isinstance(error, (*LOST, RetryFailedError)):
-            why = "no answer. Is the address that of zookeeper.connect, and does ZooKeeper run?"
+            why = "no response. Check that ZooKeeper is running, and that the address matches zookeeper.connect"
         elif isinstance(error, KazooException | OSError):
             why = str(error) or type(error).__name__
         else:

@@ -35,10 +35,12 @@ def finalize(client: Client, echo: Callable[[str], None]) -> None:
     }
     raised = {name: level for name, level in wanted.items() if level > levels.get(name, 0)}
     if COMPATIBLE_RELEASE not in settings and not raised:
-        raise MigrationError("the cluster cannot go back to ZooKeeper: the move is final already, or there was none")
+        raise MigrationError(
+            "nothing to finalize: the migration is already final, or the cluster was never migrated from ZooKeeper"
+        )
     if COMPATIBLE_RELEASE in settings:
         alter_configs(client, ALL_BROKERS, {}, [COMPATIBLE_RELEASE])
-        echo("The move is final. ZooKeeper can be turned off, if no other program uses it.")
+        echo("The migration is final. ZooKeeper can be turned off, if no other program uses it.")
     if raised:
         client.retry(lambda: _raise(client, raised))
         echo(f"raised: {', '.join(f'{name} to {level}' for name, level in raised.items())}")

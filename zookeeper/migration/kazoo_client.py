@@ -27,7 +27,7 @@ BYTES_AT_ONCE: Final = 400_000
 CONNECT_S: Final = 15.0
 RESPONSE_TIMEOUT_S: Final = 30.0
 ANY_VERSION: Final = -1
-INVALID_ACL: Final = "it refuses the ACL that a new znode inherits from its parent (InvalidACL)"
+INVALID_ACL: Final = "it rejected the ACL that a new znode inherits from its parent (InvalidACL)"
 
 LOST: Final = (ConnectionLoss, SessionExpiredError, OperationTimeoutError, KazooTimeoutError)
 """The kazoo errors which mean that a request or its response was lost with the connection or the session.

@@ -36,7 +36,7 @@ def login_of(settings: Mapping[str, str], jaas: Path | None, digest: Path | None
             tls=tls_to_zookeeper(settings),
         )
     except CredentialsError as error:
-        raise MigrationError(f"the login to ZooKeeper: {error}") from error
+        raise MigrationError(f"cannot log in to ZooKeeper: {error}") from error
 
 
 def _read_digest(file: Path) -> str:

@@ -60,8 +60,8 @@ def longest_log(files: ReadableFiles, paths: Sequence[str], controllers: int) ->
         found[path] = _summary(files, path)
     if 2 * len(found) <= controllers:
         raise MigrationError(
-            f"{len(found)} of {controllers} controllers' metadata logs may lack the last changes: name the log "
-            f"directories, or copies, of {controllers // 2 + 1} controllers"
+            f"the metadata logs of only {len(found)} of {controllers} controllers were given, and may lack the latest "
+            f"changes: give the log directories, or copies, of {controllers // 2 + 1} controllers"
         )
     last_epoch = max(each.last_epoch for each in found.values())
     longest = max(found.values(), key=lambda each: (each.end.epoch, each.end.offset))

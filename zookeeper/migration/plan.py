@@ -72,7 +72,7 @@ def _check_brokers(brokers: Sequence[OldBroker]) -> None:
     for broker in brokers:
         other = by_id.setdefault(broker.id, broker)
         if other is not broker:
-            raise MigrationError(f"{other.file} and {broker.file} are both of broker {broker.id}")
+            raise MigrationError(f"{other.file} and {broker.file} both belong to broker {broker.id}")
 
 
 def _check_all_there(cluster: OldCluster, brokers: Sequence[OldBroker], absent: frozenset[int]) -> None:
@@ -82,8 +82,8 @@ def _check_all_there(cluster: OldCluster, brokers: Sequence[OldBroker], absent: 
     if missing:
         listed = ", ".join(map(str, missing))
         raise MigrationError(
-            f"partitions have replicas on {listed}, of which there is no property file: name the files of all brokers "
-            f"with --config. Brokers that are gone for good are named with --absent {listed.replace(' ', '')}"
+            f"partitions have replicas on {listed}, whose property files are missing: give the files of all brokers "
+            f"with --config. If these brokers are permanently gone, add --absent {listed.replace(' ', '')}"
         )
 
 
@@ -97,9 +97,9 @@ def _protocol(brokers: Sequence[OldBroker], wished: str | None) -> str:
     mechanism = mechanism_of(brokers[0])
     if protocol.startswith("SASL_") and mechanism.startswith("SCRAM"):
         raise MigrationError(
-            f"brokers log in to each other with {mechanism}, which controllers cannot: its users are in the "
-            "metadata that they do not have yet. Say --controller-protocol SSL (with certificates), or PLAINTEXT "
-            "if only the nodes can reach the controllers' ports"
+            f"brokers log in to each other with {mechanism}, which controllers cannot use: SCRAM users are stored in "
+            "the metadata, which is unavailable until the controllers have connected. Use --controller-protocol SSL "
+            "(with certificates), or PLAINTEXT if only the nodes can reach the controllers' ports"
         )
     return protocol
 
@@ -115,15 +115,15 @@ def _voters(brokers: Sequence[OldBroker], wished: Sequence[str]) -> list[Voter]:
     for text in wished or map(str, first):
         match = _CONTROLLER.fullmatch(text.strip())
         if match is None:
-            raise MigrationError(f"--controllers {text}: a controller is written ID or ID@HOST:PORT")
+            raise MigrationError(f"--controllers {text}: expected ID or ID@HOST:PORT")
         controller = int(match["id"])
         if controller not in by_id:
-            raise MigrationError(f"--controllers {text}: there is no property file of broker {controller}")
+            raise MigrationError(f"--controllers {text}: there is no property file for broker {controller}")
         host = (match["host"] or "").strip("[]") or by_id[controller].host
         if host is None:
             raise MigrationError(
-                f"{by_id[controller].file} does not say under which name others reach broker {controller}: set "
-                f"advertised.listeners there, or say --controllers {controller}@HOST,... for all controllers"
+                f"{by_id[controller].file} has no advertised host name for broker {controller}: set "
+                f"advertised.listeners there, or use --controllers {controller}@HOST,... for all controllers"
             )
         hosts[controller] = host
         if match["port"]:
@@ -135,9 +135,12 @@ def _voters(brokers: Sequence[OldBroker], wished: Sequence[str]) -> list[Voter]:
 def _notes(tree: Tree, cluster: OldCluster, brokers: Sequence[OldBroker], options: MigrationOptions) -> Iterator[str]:
     deleted = tree.children(DELETED_TOPICS)
     if deleted:
-        yield f"being deleted, and left out: {some_of(deleted)}. The nodes set aside their folders"
+        yield (
+            f"topics that are being deleted are not migrated: {some_of(deleted)}. The nodes will move their folders "
+            "aside"
+        )
     if cluster.ignored_topic_settings:
-        yield f"settings of topics that no longer count: {', '.join(cluster.ignored_topic_settings)}"
+        yield f"obsolete topic settings are ignored: {', '.join(cluster.ignored_topic_settings)}"
     if len(brokers) == 2:
         yield "with two brokers there is one controller: the cluster does not work while that node is down"
     if options.absent:
@@ -147,7 +150,10 @@ def _notes(tree: Tree, cluster: OldCluster, brokers: Sequence[OldBroker], option
     for broker in brokers:
         defaults = [name for name in ("quota.producer.default", "quota.consumer.default") if name in broker.settings]
         if defaults:
-            yield f"{broker.file}: {', '.join(defaults)} no longer count; set quotas for <default> clients instead"
+            yield (
+                f"{broker.file}: {', '.join(defaults)} are no longer supported; set quotas for <default> clients "
+                "instead"
+            )
 
 
 def describe(plan: Plan) -> Iterator[str]:
@@ -163,7 +169,7 @@ def describe(plan: Plan) -> Iterator[str]:
         f"users        {len({name for _, name in image.scram.credentials})} with SCRAM, {len(image.acls.acls)} ACLs, "
         f"{len(image.client_quotas.entities)} quotas, {len(image.delegation_tokens.tokens)} delegation tokens"
     )
-    yield f"way back     to brokers of Kafka {plan.cluster.release} or later, until --finalize"
+    yield f"rollback     to brokers of Kafka {plan.cluster.release} or later, until --finalize"
     for note in plan.notes:
         yield f"note: {note}"
 

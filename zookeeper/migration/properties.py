@@ -163,7 +163,7 @@ def _broker_id(file: str, settings: Mapping[str, str]) -> int:
         if found is not None:
             return found
     raise MigrationError(
-        f"{file} has no broker.id: ZooKeeper has chosen it. Copy it from meta.properties in the broker's "
+        f"{file} has no broker.id, because ZooKeeper generated it. Copy it from meta.properties in the broker's "
         "log.dirs, as broker.id=N"
     )
 

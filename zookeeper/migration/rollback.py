@@ -67,7 +67,7 @@ def plan_rollback(tree: Tree, image: MetadataImage, last_epoch: int, secrets: Se
     """
     if COMPATIBLE_RELEASE not in image.configs.of(CLUSTER_DEFAULT):
         raise MigrationError(
-            "the cluster does not go back: its migration was made final (--finalize), and its nodes may have "
+            "the cluster cannot be rolled back: its migration was made final (--finalize), and its nodes may have "
             "written files that the old brokers cannot read"
         )
     # Brokers create the roots that their release knows.
@@ -88,7 +88,7 @@ def describe_rollback(tree: Tree, image: MetadataImage, back: Rollback) -> Itera
     yield f"topics       {len(now)}: {len(now - before)} new, {len(before - now)} deleted since"
     yield f"znodes       {len(back.changes)} to be changed"
     for path in back.left_out:
-        yield f"note: old brokers have no place for {path}"
+        yield f"note: old brokers do not support {path}"
     release = image.configs.of(CLUSTER_DEFAULT)[COMPATIBLE_RELEASE]
     if release_number(release) < release_number(FIRST_RELEASE_WITH_TOPIC_IDS):
         yield (

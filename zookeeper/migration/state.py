@@ -63,16 +63,17 @@ def problem_with_running(tree: Tree) -> str | None:
     if running:
         addresses = ", ".join(f"{broker} ({_address(tree, broker)})" for broker in running)
         return (
-            f"the cluster runs, for ZooKeeper knows of brokers: {addresses}. Stop all of them, and run this again. "
-            "After a broker was killed, ZooKeeper needs up to zookeeper.session.timeout.ms (18 s) to notice"
+            f"the cluster is still running; ZooKeeper lists these brokers: {addresses}. Stop all of them, and run "
+            "this again. After a broker was killed, ZooKeeper needs up to zookeeper.session.timeout.ms (18 s) to "
+            "notice"
         )
     controller = tree.get(CONTROLLER)
     if controller is not None and controller.ephemeral_owner:
-        return "the cluster runs: it has a controller. Stop all brokers, and run this again"
+        return "the cluster is still running: it has a controller. Stop all brokers, and run this again"
     if controller is not None and not is_claimed(tree):
         return (
-            "/controller in ZooKeeper belongs to no broker and to no migration that is known here. If no program uses "
-            "this cluster, remove it (zookeeper-shell HOST:PORT delete /controller), and run this again"
+            "/controller in ZooKeeper was not created by a broker or by a known migration. If no program uses this "
+            "cluster, remove it (zookeeper-shell HOST:PORT delete /controller), and run this again"
         )
     return None
 
@@ -96,13 +97,13 @@ def refuse_other_migration(tree: Tree) -> None:
     )
     if integer(MIGRATION, state, "kraft_metadata_offset", -1) <= 0:
         raise MigrationError(
-            "Kafka's own migration to KRaft has begun here, and has moved nothing yet "
-            f"(/migration, controller {controller}). To go back: {back}"
+            "Kafka's own migration to KRaft has begun here, and has moved nothing yet (/migration, controller "
+            f"{controller}). To roll back: {back}"
         )
     raise MigrationError(
-        f"Kafka's own migration to KRaft is under way here, or done: controller {controller} has the metadata, "
-        "and the data in ZooKeeper may be old. To go on: end it as its documentation says (all brokers with "
-        "process.roles, then the controllers without zookeeper.metadata.migration.enable); `barnabas serve` goes "
-        "on with the nodes' files and directories as they are. To go back, as long as some brokers use "
+        f"Kafka's own migration to KRaft is under way here, or done: controller {controller} has the metadata, and "
+        "the data in ZooKeeper may be old. To continue: finish it as its documentation says (all brokers with "
+        "process.roles, then the controllers without zookeeper.metadata.migration.enable); `barnabas serve` then "
+        "works with the nodes' files and directories as they are. To roll back, as long as some brokers use "
         f"ZooKeeper: {back}"
     )

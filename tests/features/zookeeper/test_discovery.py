@@ -124,7 +124,7 @@ def test_some_voters_with_empty_disks_join_again(brokers: Brokers, lost: int, tm
         shutil.rmtree(nodes[0].data)
         (tmp_path / "old-disk").rename(nodes[0].data)
         nodes[0].spawn()
-        assert "has gone on without this disk" in nodes[0].refusal()
+        assert "this disk was removed from the quorum" in nodes[0].refusal()
 
 
 def test_a_broker_that_is_ahead_of_the_last_voter_stops_until_a_history_is_chosen(brokers: Brokers) -> None:
@@ -174,7 +174,7 @@ def test_a_new_cluster_begins_if_all_voters_come_back_empty(brokers: Brokers, co
         node.lose_disk()
     for node in nodes:
         node.spawn()
-    nodes[0].says("waits for the end of node 4.")
+    nodes[0].says("waits for node 4 to stop.")
     kept.kill()
     for node in nodes:
         node.await_ready()
@@ -237,7 +237,7 @@ def test_other_clusters_and_taken_ids_are_refused(brokers: Brokers, connect: str
     first, namesake, other = *brokers(1, 1), *brokers(2, address=f"{connect}-other")
     start_together([first, other])
     namesake.spawn()
-    assert "another process runs as node 1" in namesake.refusal()
+    assert "another process is running as node 1" in namesake.refusal()
     assert not list(namesake.data.iterdir())
     assert other.stop() == 0
     other.properties["zookeeper.connect"] = connect
@@ -328,7 +328,7 @@ def test_two_first_nodes_make_one_cluster(brokers: Brokers, connect: str) -> Non
         client = AdminClient({"bootstrap.servers": nodes[0].bootstrap, "log_level": 0})
         wait_until(lambda: len(cluster_of(client).brokers) == 2, "both are brokers of one cluster")
         assert len({node.identity.cluster_id for node in nodes}) == 1
-        assert sum("begins cluster" in node.log_text() for node in nodes) == 1
+        assert sum("creates cluster" in node.log_text() for node in nodes) == 1
         for node in nodes:
             node.kill()
             shutil.rmtree(node.data)

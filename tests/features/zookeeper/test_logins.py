@@ -117,7 +117,7 @@ def test_migration_authenticates_with_a_tls_certificate(tmp_path: Path) -> None:
         plant(f"{server.start().address}/kafka", TREE)
         with ZooKeeper(f"localhost:{port}/kafka", login_of(settings, None, None)) as connected:
             assert connected.read().nodes.keys() >= TREE.nodes.keys()
-        with pytest.raises(MigrationError, match="no answer"):
+        with pytest.raises(MigrationError, match="no response"):
             ZooKeeper(f"localhost:{port}/kafka", Login())
     finally:
         server.kill()

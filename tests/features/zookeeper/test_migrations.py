@@ -96,7 +96,7 @@ def test_a_cluster_is_migrated_rolled_back_and_migrated_again(
     opened = content.fill(old.bootstrap, tools)
     listed, records = content.listed_by_kafka(old.bootstrap, tools), content.records(old.bootstrap)
     refused = old.migrate("--out", str(tmp_path / "new"))
-    assert refused.returncode == 1 and "the cluster runs" in refused.stderr
+    assert refused.returncode == 1 and "the cluster is still running" in refused.stderr
     old.stop_old()
 
     before = tree_of(old)
@@ -105,8 +105,8 @@ def test_a_cluster_is_migrated_rolled_back_and_migrated_again(
     old.take_over(tmp_path / "new")
     old.start_one_by_mistake()
     old.start_new()
-    assert "The move is done" in old.migrate().stdout
-    assert "The move is done" in old.migrate("--out", str(tmp_path / "other")).stderr
+    assert "The migration is complete" in old.migrate().stdout
+    assert "The migration is complete" in old.migrate("--out", str(tmp_path / "other")).stderr
     assert content.listed(old.bootstrap, tools) == listed
     assert content.records(old.bootstrap) == records
     assert content.committed(old.bootstrap) == content.GROUPS

@@ -240,7 +240,7 @@ def test_the_bridge_recovers_from_the_death_of_any_process(tmp_path: Path, clust
         second.await_saying("another bridge is active")
 
         server.kill()
-        first.await_saying("ZooKeeper does not answer")
+        first.await_saying("ZooKeeper is not responding")
         create_topic(client, NewTopic("meanwhile", assignment=[[1]]))
         server.start()
         tool = KazooClient(address)
@@ -302,7 +302,7 @@ zookeeper.ssl.keystore.password={PASSWORD}
             assert tool.get_acls("/kafka/brokers/ids/1")[0] == acls
         unauthorized = BridgeProcess(tmp_path, f"{server.address}/kafka", cluster.bootstrap)
         assert unauthorized.process.wait(timeout=DEADLINE_S) == 1
-        assert unauthorized.said("refuses this user")
+        assert unauthorized.said("denied access to this user")
     finally:
         tool.stop()
         tool.close()

@@ -43,7 +43,7 @@ def read_controller_epoch(tree: Tree) -> int:
     try:
         return 0 if node is None else int(node.data)
     except ValueError:
-        raise unreadable(CONTROLLER_EPOCH, "it holds no number") from None
+        raise unreadable(CONTROLLER_EPOCH, "it is not a number") from None
 
 
 def read_next_producer_id(tree: Tree) -> int:

@@ -83,7 +83,7 @@ def _is_password(name: str) -> bool:
 def _decrypt_setting(path: str, key: str, text: str, secret: str | None) -> str:
     if secret is None:
         raise MigrationError(
-            f"{path} has {key}, encrypted, and the broker's property file has no password.encoder.secret to read it"
+            f"{key} in {path} is encrypted, but the broker's property file has no password.encoder.secret to decrypt it"
         )
     try:
         return decrypt(text, secret)
@@ -162,7 +162,7 @@ def decrypt(text: str, secret: str) -> str:
     fields = dict(part.partition(":")[::2] for part in text.split(","))
     cipher, factory = _CIPHER.fullmatch(fields.get("cipherAlgorithm", "")), fields.get("keyFactoryAlgorithm", "")
     if cipher is None or _FACTORY.fullmatch(factory) is None:
-        raise PasswordError("the algorithms are not known")
+        raise PasswordError("its encryption algorithm is not supported")
     try:
         content, vector = b64decode(fields["encryptedPassword"]), b64decode(fields["initializationVector"])
         key = _key(secret, factory, b64decode(fields["salt"]), int(fields["iterations"]), int(fields["keyLength"]))

@@ -26,9 +26,9 @@ def read_object(tree: Tree, path: str) -> dict[str, Any]:
     try:
         content = json.loads(node.data)
     except (ValueError, RecursionError):
-        raise unreadable(path, "it holds no JSON") from None
+        raise unreadable(path, "it is not valid JSON") from None
     if not isinstance(content, dict):
-        raise unreadable(path, "it holds no JSON object")
+        raise unreadable(path, "it is not a JSON object")
     return content
 
 

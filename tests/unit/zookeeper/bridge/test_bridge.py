@@ -294,8 +294,8 @@ def test_a_lost_connection_and_a_lost_session_cost_nothing(world: World) -> None
         ({"/cluster": None, "/cluster/id": {"version": "1", "id": "other"}}, "another cluster: other"),
         ({"/brokers": None, "/brokers/ids": None, "/brokers/ids/4": {}}, "broker 4 of Apache Kafka is registered"),
         ({"/controller": {"brokerid": 1}}, "a controller of Apache Kafka"),
-        ({"/cluster": None, "/cluster/id": {"version": "1", "id": CLUSTER_ID}}, "which no bridge wrote"),
-        ({"/brokers": None, "/brokers/topics": None, "/brokers/topics/old": {}}, "which no bridge wrote"),
+        ({"/cluster": None, "/cluster/id": {"version": "1", "id": CLUSTER_ID}}, "not written by a bridge"),
+        ({"/brokers": None, "/brokers/topics": None, "/brokers/topics/old": {}}, "not written by a bridge"),
     ],
 )
 def test_the_zookeeper_of_others_stays_as_it_is(nodes: dict[str, object], reason: str) -> None:
@@ -338,7 +338,7 @@ def test_tools_see_no_brokers_while_the_cluster_is_away(world: World) -> None:
 def test_a_bridge_waits_for_a_zookeeper_that_is_away_and_looks_again_where_others_were_quicker(world: World) -> None:
     world.client.lose()
     assert world.bridge.step() >= 1
-    assert world.said[-1] == "ZooKeeper does not answer; waiting"
+    assert world.said[-1] == "ZooKeeper is not responding; waiting"
     world.client.back()
     assert world.bridge.step() >= 1
     world.tool.write("/controller_epoch", 7)

@@ -46,7 +46,7 @@ def told(decision: Decision) -> str:
             return f"refuse after {decision.delays}: {decision.reason}"
 
 
-KAFKA = "refuse after 0: it holds a cluster of Apache Kafka. To keep its data: `barnabas migrate zookeeper`"
+KAFKA = "refuse after 0: it holds an Apache Kafka cluster. To keep its data: `barnabas migrate zookeeper`"
 ROWS = {
     "the first node": (new(1), View(), "found fresh as 1 over None after 1"),
     "the first node, with id 0": (new(0), View(), "found fresh as 0 over None"),
@@ -79,7 +79,7 @@ ROWS = {
     "all have, and a broker still runs": (
         new(1),
         View(THREE, [empty(2), empty(3), running(4)]),
-        "wait for the end of node 4",
+        "wait for node 4 to stop",
     ),
     "all have, but a session with an old disk is left": (
         new(1),
@@ -103,8 +103,12 @@ ROWS = {
     "Apache Kafka": (new(1), View(has_kafka=True, shown_id="theirs"), KAFKA),
     "Apache Kafka beside a roster": (new(4), View(THREE, [LEADER], has_kafka=True, shown_id="theirs"), KAFKA),
     "the bridge has lost its mark": (new(4), View(THREE, [LEADER], has_kafka=True, shown_id="old"), "join old as 4"),
-    "the bridge of another cluster": (new(1), View(shown_id="theirs"), "refuse after 1: a bridge shows cluster theirs"),
-    "the id is taken": (new(2), View(THREE, [LEADER]), "refuse after 0: another process runs as node 2"),
+    "the bridge of another cluster": (
+        new(1),
+        View(shown_id="theirs"),
+        "refuse after 1: a bridge has registered cluster theirs",
+    ),
+    "the id is taken": (new(2), View(THREE, [LEADER]), "refuse after 0: another process is running as node 2"),
     "the id may be taken": (new(1), View(THREE, [running(1, answers=False), LEADER]), "wait for the session"),
     "two empty nodes with one id: one ends": (new(1), View(None, [empty(1, token="z")]), "refuse after 0: another"),
     "and the other waits for that": (new(1), View(None, [empty(1, token="a")]), "wait for the session"),
@@ -116,7 +120,7 @@ ROWS = {
     "a disk that the quorum has given up": (
         back(1),
         View(roster(3, abandoned=("d1", "d2"))),
-        "refuse after 0: the quorum has gone on without this disk",
+        "refuse after 0: this disk was removed from the quorum",
     ),
     "two clusters with one chroot": (
         back(1),

@@ -72,5 +72,5 @@ def test_a_timeout_is_reported_with_the_address(server: MemoryZooKeeper, monkeyp
         raise ConnectionLoss
 
     monkeypatch.setattr(Client, "start", start)
-    with pytest.raises(MigrationError, match="zk:2181: no answer"):
+    with pytest.raises(MigrationError, match="zk:2181: no response"):
         ZooKeeper("zk:2181")

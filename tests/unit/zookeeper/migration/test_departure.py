@@ -64,12 +64,12 @@ def test_while_the_nodes_serve_there_is_no_plan(cluster: Cluster) -> None:
     cluster.start(2)
     before = dict(cluster.server.nodes)
     told = cluster.migrate()
-    assert "is of 1970-01-01 00:00:00 UTC" in told
-    assert f"The move is done: the new nodes answer at 127.0.0.1:{cluster.port(2)}." in told
+    assert "dates from 1970-01-01 00:00:00 UTC" in told
+    assert f"The migration is complete: the new nodes respond at 127.0.0.1:{cluster.port(2)}." in told
     assert "zookeeper zk:2181 --undo --config" in told
     assert f"--finalize --bootstrap-server 127.0.0.1:{cluster.port(2)}" in told
     assert "nodes        1, 2" not in told
-    with pytest.raises(MigrationError, match=r"nothing was written\.\n.*\nThe move is done"):
+    with pytest.raises(MigrationError, match=r"nothing was written\.\n.*\nThe migration is complete"):
         cluster.migrate("/again")
     assert not cluster.files.exists("/again")
     assert cluster.server.nodes == before
@@ -78,12 +78,12 @@ def test_while_the_nodes_serve_there_is_no_plan(cluster: Cluster) -> None:
 def test_while_nobody_answers_the_same_files_can_be_written_again(cluster: Cluster) -> None:
     cluster.migrate("/new")
     told = cluster.migrate()
-    assert f"no answer from 127.0.0.1:{cluster.port(1)}, 127.0.0.1:{cluster.port(2)}." in told
+    assert f"no response from 127.0.0.1:{cluster.port(1)}, 127.0.0.1:{cluster.port(2)}." in told
     assert "--undo --never-started" in told
-    assert "The move is done" not in told
+    assert "The migration is complete" not in told
     cluster.migrate("/again")
     assert cluster.written("/again") == cluster.written("/new")
-    with pytest.raises(MigrationError, match="not the one by which the cluster has left"):
+    with pytest.raises(MigrationError, match="differs from the one with which the cluster was migrated"):
         cluster.migrate("/other", ["2"])
     assert not cluster.files.exists("/other")
     give_up("zk:2181", Login(), print)
@@ -95,5 +95,5 @@ def test_an_old_broker_that_answers_is_no_new_node(cluster: Cluster) -> None:
     cluster.start(1)
     cluster.server.nodes["/brokers/ids/1"] = BROKER, Stat(0, 7)
     told = cluster.migrate()
-    assert "Old brokers were started since, and serve nothing: 1. Stop them." in told
-    assert f"no answer from 127.0.0.1:{cluster.port(2)}." in told
+    assert "Old brokers were started after the migration, and cannot serve clients: 1. Stop them." in told
+    assert f"no response from 127.0.0.1:{cluster.port(2)}." in told

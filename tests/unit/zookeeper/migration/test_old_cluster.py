@@ -169,7 +169,7 @@ def test_topics_that_are_being_deleted_stay_behind(tree: Tree) -> None:
     tree = with_nodes(tree, admin__delete_topics__orders="")
     plan = make_plan(tree, BROKERS, MigrationOptions())
     assert "orders" not in plan.cluster.image.topics.by_name
-    assert any("being deleted, and left out: orders" in line for line in describe(plan))
+    assert any("being deleted are not migrated: orders" in line for line in describe(plan))
 
 
 def test_the_release_is_the_oldest_that_may_have_to_read(tree: Tree) -> None:
@@ -194,12 +194,12 @@ SCRAM = {"security_inter_broker_protocol": "SASL_SSL", "sasl_mechanism_inter_bro
 @pytest.mark.parametrize(
     "brokers, wishes, reason",
     [
-        ([old_broker(1)], MigrationOptions(), "replicas on 2, of which there is no property file.*--absent 2"),
-        ([old_broker(1), old_broker(1)], MigrationOptions(), "are both of broker 1"),
-        (BROKERS, MigrationOptions(["7"]), "no property file of broker 7"),
-        (BROKERS, MigrationOptions(["one"]), "written ID or ID@HOST:PORT"),
+        ([old_broker(1)], MigrationOptions(), "replicas on 2, whose property files are missing.*--absent 2"),
+        ([old_broker(1), old_broker(1)], MigrationOptions(), "both belong to broker 1"),
+        (BROKERS, MigrationOptions(["7"]), "no property file for broker 7"),
+        (BROKERS, MigrationOptions(["one"]), "expected ID or ID@HOST:PORT"),
         (BROKERS, MigrationOptions(protocol="TLS"), "must be one of PLAINTEXT, SSL"),
-        (UNNAMED, MigrationOptions(), "does not say under which name"),
+        (UNNAMED, MigrationOptions(), "has no advertised host name"),
         (OTHER_SECRET, MigrationOptions(), "cannot be decrypted"),
         ([old_broker(1, **SCRAM), old_broker(2)], MigrationOptions(), "which controllers cannot"),
     ],

@@ -21,15 +21,18 @@ def migration(offset: int) -> bytes:
 @pytest.mark.parametrize(
     "nodes, reason",
     [
-        ({"/brokers/ids/1": Znode(BROKER, 0, 7)}, r"the cluster runs.* 1 \(PLAINTEXT://host1:9092\).*Stop all of them"),
+        (
+            {"/brokers/ids/1": Znode(BROKER, 0, 7)},
+            r"the cluster is still running.* 1 \(PLAINTEXT://host1:9092\).*Stop all of them",
+        ),
         ({"/controller": Znode(b'{"version":1,"brokerid":1}', 0, 7)}, "it has a controller"),
-        ({"/controller": Znode(CONTROLLER)}, "belongs to no broker"),
-        ({"/controller": Znode(CONTROLLER), "/migration": Znode(migration(-1))}, "has moved nothing yet.*To go back"),
+        ({"/controller": Znode(CONTROLLER)}, "not created by a broker"),
+        ({"/controller": Znode(CONTROLLER), "/migration": Znode(migration(-1))}, "has moved nothing yet.*To roll back"),
         (
             {"/controller": Znode(CONTROLLER), "/migration": Znode(migration(96))},
-            "controller 3000.*To go on:.*To go back",
+            "controller 3000.*To continue:.*To roll back",
         ),
-        ({"/controller": Znode(b"{")}, "/controller cannot be read: it holds no JSON"),
+        ({"/controller": Znode(b"{")}, "/controller cannot be read: it is not valid JSON"),
     ],
 )
 def test_refusals_give_the_reason(nodes: dict[str, Znode], reason: str) -> None:
