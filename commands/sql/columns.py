@@ -130,7 +130,7 @@ class ColumnPlanner:
         kind = "object" if wants_fields else kind
         odd = counts.total() - counts[kind]
         if kind in kinds and (not odd or wants_fields or (is_few(odd, counts.total()) and not shape.is_union)):
-            self._warn(odd, f"of {path} with another type than {kind}: NULL in that column")
+            self._warn(odd, f"of {path} with a type other than {kind}: NULL in that column")
             return str(kind)
         found = ", ".join(pluralize(count, each) for each, count in counts.most_common())
         example = DOUBLE if "number" in counts else TEXT
@@ -185,7 +185,11 @@ class ColumnPlanner:
             types = {scalar_types.infer_text_type(path, self._counter, is_cell=self._origin is Origin.CSV_FILE)}
             if types == {DOUBLE}:
                 changed = self._counter.count(path, r"regexp_matches(x, '\.[0-9]*0 *$|[eE]|[0-9.]{17}')")
-                self._warn(changed, f"of {path} read as numbers, as 1.10 is 1.1. `--type {path}={TEXT}` keeps the text")
+                self._warn(
+                    changed,
+                    f"of {path} changed by conversion to a number, such as 1.10 to 1.1. `--type {path}={TEXT}` keeps "
+                    "the text",
+                )
         if len(types) == 1 and TEXT not in types:
             return self._cast(min(types), path)
         if is_used and len(types) > 1:
@@ -200,14 +204,19 @@ class ColumnPlanner:
                     f"{path} has numbers in strings, which sort as text. Give it a type, as in `--type {path}={DOUBLE}`"
                 )
             elif scalar_types.has_regional_dates(counts):
-                self.warnings.append(f"{path} has dates such as 01/02/2026, which sort as text. strptime() reads them")
+                self.warnings.append(
+                    f"{path} has dates such as 01/02/2026, which sort as text. Parse them with strptime()"
+                )
         return Column(TEXT)
 
     def _cast(self, type_: str, path: FieldPath) -> Column:
         if self._is_used(*path.names) and (misfit := scalar_types.describe_misfit(type_)):
             condition = f"try_cast(j as {type_}) is null" if _is_nested(type_) else misfit
             condition = f"({condition}) and {self._usual.get(path, 'true')}"
-            self._warn(self._counter.count(path, condition), f"of {path} cannot be {type_}: NULL or rounded")
+            self._warn(
+                self._counter.count(path, condition),
+                f"of {path} cannot be converted to {type_} exactly: NULL or rounded",
+            )
         if type_ == TEXT or type_.startswith("DECIMAL") or _is_nested(type_):
             return Column(type_)  # On its way through text, a number with a fraction would become a DOUBLE.
         return Column(TEXT, lambda text: f"try_cast({scalar_types.cast_input(text, type_)} as {type_})")
@@ -263,7 +272,9 @@ class ColumnPlanner:
                     del counts[chosen[-1]]
                 for name, count in counts.items():
                     field_ = quote(str(path.field(name)))
-                    self._warn(count, f"with the field {field_}, whose name is empty or taken: it has no column")
+                    self._warn(
+                        count, f"with the field {field_}, whose name is empty or already in use: it has no column"
+                    )
         return chosen
 
     def _warn(self, count: int, text: str) -> None:

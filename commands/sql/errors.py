@@ -34,8 +34,8 @@ def explain_error(
         message, excerpt = message[: found.start()], found[0] if found[1] in text else ""
     if isinstance(error, duckdb.OutOfMemoryException):
         return ClientError(
-            "The query needs more memory than --memory allows, or more room in $TMPDIR. "
-            "Raise that, or sort and join fewer large values"
+            "The query needs more memory than --memory allows, or more space in $TMPDIR. Increase the limit or the "
+            "space, or sort and join fewer large values"
         )
     if isinstance(error, duckdb.CatalogException) and (found := _NO_TABLE.search(message)):
         message = describe_missing_topic(found[1], topics)
@@ -55,7 +55,7 @@ def is_type_error(error: duckdb.Error) -> bool:
 def describe_missing_topic(name: str, topics: Collection[str]) -> str:
     name = name.removeprefix("latest.")
     if name in topics:
-        return f"Quote a topic's name that has a dot: {quote(name)}"
+        return f"A topic name with a dot must be quoted: {quote(name)}"
     if re.search(r"/|\.(csv|tsv|parquet|json|jsonl|ndjson)$", name, re.IGNORECASE):
         return f"There is no file or topic {name}{_suggest(name, topics)}"
     return f"There is no topic {name}{_suggest(name, topics) if topics else NONE}"

@@ -81,7 +81,7 @@ def load_file(context: Context, name: str) -> tuple[Table, list[str]]:
         source = f"{reader}({quote(name, chr(39))}, sample_size = -1)"
         cause = re.split(r": (?:name|give|quote|read it) |; ", str(error))[0]
         context.workspace.db.execute(f"create view {quote(name)} as from {source}")
-        return table, [f"{cause}. So {_GUESS}. {reader}() takes options"]
+        return table, [f"{cause}. So {_GUESS}. To control that, call {reader}() with options"]
     table.publish()
     return table, [*(each.partition(", unless --")[0] for each in warnings), *table.describe_problems()]
 
@@ -110,4 +110,4 @@ def describe_guesses(query: Query, loaded: set[str]) -> Iterator[str]:
     for call in query.table_functions:
         names = set(query.find_argument_names(call))
         if _GUESSING_READER.fullmatch(call["function_name"]) and names.isdisjoint(("columns", "all_varchar")):
-            yield f"{call['function_name']}: {_GUESS}. Its option `columns` gives the types"
+            yield f"{call['function_name']}: {_GUESS}. Set the types with its option `columns`"

@@ -44,7 +44,10 @@ def print_result(db: duckdb.DuckDBPyConnection, text: str, mode: OutputMode) -> 
     rows = db.execute("select columns(*)::text from query(?)", [text]).fetchmany(TABLE_ROWS_MAX + 1)
     show(({str(index): cell for index, cell in enumerate(row)} for row in rows[:TABLE_ROWS_MAX]), columns, mode)
     if len(rows) > TABLE_ROWS_MAX:
-        print(f"WARN A table has the first {TABLE_ROWS_MAX} rows only. --json and --into give all.", file=sys.stderr)
+        print(
+            f"WARN Only the first {TABLE_ROWS_MAX} rows are shown. Use --json or --into to get all rows.",
+            file=sys.stderr,
+        )
 
 
 def write_result(db: duckdb.DuckDBPyConnection, text: str, file: Path, formulas: FormulaGuard, group_rows: int) -> None:

@@ -88,7 +88,7 @@ def _limit_memory(db: duckdb.DuckDBPyConnection, memory: str) -> int:
         db.execute("set memory_limit = ?", [memory])
         [(limit, threads)] = db.execute("select current_setting('memory_limit'), current_setting('threads')").fetchall()
     except duckdb.Error:
-        raise ClientError(f"--memory {memory}: write a size such as 512MB or 2GiB") from None
+        raise ClientError(f"--memory {memory}: expected a size such as 512MB or 2GiB") from None
     size = parse_size(limit) if limit.endswith(("KiB", "MiB", "GiB", "TiB")) else 1 << 40
     db.execute("set threads = ?", [max(1, min(threads, size // _THREAD_BYTES))])
     return size
@@ -181,7 +181,9 @@ class _Loader:
             try:
                 parsed = str(self._db.sqltype(text))
             except duckdb.Error:
-                raise ClientError(f"--type {path}={text}: write a SQL type such as DOUBLE, BIGINT or VARCHAR") from None
+                raise ClientError(
+                    f"--type {path}={text}: expected a SQL type such as DOUBLE, BIGINT or VARCHAR"
+                ) from None
             types[path.lower()] = parsed.replace(" WITH TIME ZONE", "TZ")
         return TypeOptions(types)
 
@@ -205,7 +207,7 @@ class _Loader:
         found = [name] if name in self.topics else [each for each in self.topics if each.lower() == name.lower()]
         if len(path) > 1 and (dotted := ".".join(path)) in self.topics:
             if not (found and [each.lower() for each in path[:-1]] == ["latest"]):
-                raise ClientError(f"Quote a topic's name that has a dot: {quote(dotted)}")
+                raise ClientError(f"A topic name with a dot must be quoted: {quote(dotted)}")
             self._warn(
                 None, [f"{dotted} has the last record of each key of {name}. The topic of that name is {quote(dotted)}"]
             )

@@ -157,7 +157,7 @@ class Query:
         if tree["error"] or len(tree["statements"]) != 1:
             cause = f": {tree['error_message']}" if tree.get("error_type") == "parser" else ""
             if dashed := cause and _DASHED_TABLE.search(text):
-                cause += f". Quote a topic's name that has a dash: {quote(dashed[1])}"
+                cause += f". A topic name with a dash must be quoted: {quote(dashed[1])}"
             raise ClientError(f"The query must be one SELECT{cause}")
         node: Node = tree["statements"][0]["node"]
         return node

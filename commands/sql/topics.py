@@ -89,7 +89,9 @@ class TopicTable(Table):
         for (part, cause), count in self._undecoded.items():
             yield f"{pluralize(count, part)} not decoded{cause}"
         if self._versions_error and len(self._resolutions) > 1:
-            yield f"defaults and aliases are not applied, because the versions are unknown: {self._versions_error}"
+            yield (
+                f"defaults and aliases are not applied, because the schema versions are unknown: {self._versions_error}"
+            )
         yield from sorted(self._disagreements)
         try:
             yield from self._describe_split_keys() if self._has_latest else ()
@@ -105,8 +107,9 @@ class TopicTable(Table):
             )
         if (self._has_decoded_keys or len(self._partitions) > 1) and (count := self._count_missed_tombstones()):
             yield (
-                f"the tombstone of {pluralize(count, 'key')} has other key bytes or another partition than an earlier "
-                "record, so compaction keeps that record. latest has it too, if the bytes differ"
+                f"the tombstone of {pluralize(count, 'key')} has different key bytes or a different partition than an "
+                "earlier record, so compaction keeps that record. If the bytes differ, the record also appears in "
+                "latest"
             )
 
     def _count_missed_tombstones(self) -> int:

@@ -26,7 +26,7 @@ def test_types_come_from_all_values(sql):
     assert sql.rows("select sum(sum), max(wide), count(list[1].a) from types") == [[3000.4, 2**64 + 1, 1]]
     assert sql.errors == ""
     assert sql.rows("select mixed, lossy from types where _offset > 2999", parse_float=Decimal) == [[None, 2**53 + 1]]
-    assert sql.errors == "WARN types: 1 value of mixed with another type than number: NULL in that column.\n"
+    assert sql.errors == "WARN types: 1 value of mixed with a type other than number: NULL in that column.\n"
 
 
 def test_values_and_fields_that_do_not_fit_are_counted(sql):
@@ -53,7 +53,7 @@ def test_logical_types_and_a_schema_that_changed(sql):
     sql.fill("logical", [old(value, context), new({**value, "next": value, "at": 2**62}, context)])
     found = sql.rows("""select day + 1, hour("at"), next->>'day' from logical order by _offset""")
     assert found == [["2024-03-01", 23, None], ["2024-03-01", None, "2024-02-29"]]
-    assert "1 value of at cannot be TIMESTAMPTZ" in sql.errors
+    assert "1 value of at cannot be converted to TIMESTAMPTZ" in sql.errors
 
 
 def test_only_committed_records_are_read(sql):

@@ -19,9 +19,9 @@ pytestmark = pytest.mark.extended
         ("select custmer.city from invoices", "did you mean customer?"),
         ("select _ofset from invoices", "did you mean _offset?"),
         ("select zzz from invoices", "The names are _partition"),
-        ("from raw.invoices", 'Quote a topic\'s name that has a dot: "raw.invoices"'),
-        ("from main.invoices", 'Quote a topic\'s name that has a dot: "main.invoices"'),
-        ("from old-invoices", 'Quote a topic\'s name that has a dash: "old-invoices"'),
+        ("from raw.invoices", 'A topic name with a dot must be quoted: "raw.invoices"'),
+        ("from main.invoices", 'A topic name with a dot must be quoted: "main.invoices"'),
+        ("from old-invoices", 'A topic name with a dash must be quoted: "old-invoices"'),
         ('from "Twin", "twin"', "differ only in letter case"),
         ("select customer.city::int from invoices", "Could not convert string 'Oslo'"),
         ("from 'absent.csv'", "absent.csv"),
@@ -74,7 +74,7 @@ def test_a_csv_file_keeps_its_cells_or_the_guess_is_reported(sql, tmp_path, enco
     assert found == [[9, "NO", "007", "01/02/1990", "2026-02-01"], [100, "NO", "12", "03/04/1991", None]]
     assert sql.errors == ""
     assert sql.rows(f"select sum(version) from '{file}'") == [[3.0]]
-    assert "1 value of version read as numbers" in sql.errors and "`--type version=VARCHAR`" in sql.errors
+    assert "1 value of version changed by conversion" in sql.errors and "`--type version=VARCHAR`" in sql.errors
     assert sql.run(f"select min(version) v from '{file}'", "--type", "version=VARCHAR") == (0, '{"v":"1.10"}\n')
 
 
@@ -82,7 +82,7 @@ def test_null_markers_and_regional_dates_in_a_csv_file_get_a_warning(sql, tmp_pa
     file = tmp_path / "r.csv"
     file.write_text("n,born,seen\n9,31.01.1990,2026-01-31\n100,01.02.1991,2026-01-31T10:00\n" + "NA,NA,NA\n" * 9)
     assert sql.rows(f"select max(n), hour(max(seen)), min(born) from '{file}'") == [[100, 10, "01.02.1991"]]
-    assert "9 values of n cannot be BIGINT" in sql.errors and "born has dates such as" in sql.errors
+    assert "9 values of n cannot be converted to BIGINT" in sql.errors and "born has dates such as" in sql.errors
 
 
 def test_a_json_file_is_read_like_a_topic(sql, tmp_path):
@@ -90,7 +90,7 @@ def test_a_json_file_is_read_like_a_topic(sql, tmp_path):
     values = [{"n": n, "day": "2026-01-31", "other": "01-02-2026"} for n in (9, 100, 5, "x")]
     file.write_text(json.dumps(values, indent=2), "utf-16")
     assert sql.rows(f"select max(n), max(day) + 1, max(other) from '{file}'") == [[100, "2026-02-01", "01-02-2026"]]
-    assert "1 value of n with another type" in sql.errors
+    assert "1 value of n with a type other than" in sql.errors
 
 
 def test_each_guess_of_duckdb_is_reported(sql, tmp_path):

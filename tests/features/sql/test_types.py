@@ -27,10 +27,10 @@ def test_a_mixed_column_gets_a_warning_whose_option_works(sql):
     sql.rows("select max(a.n) from mixed")
     assert "a.n has mixed types (3 numbers, 3 strings)" in sql.errors and "`--type a.n=DOUBLE`" in sql.errors
     assert sql.run("select max(a.n) n from mixed", "--type", "a.n=DOUBLE") == (0, '{"n":100.0}\n')
-    assert sql.errors == "WARN mixed: 1 value of a.n cannot be DOUBLE: NULL or rounded.\n"
+    assert sql.errors == "WARN mixed: 1 value of a.n cannot be converted to DOUBLE exactly: NULL or rounded.\n"
     assert sql.run("select min(a.n) n from mixed", "--type", "mixed.A.n=int") == (0, '{"n":1}\n')
-    assert "2 values of a.n cannot be INTEGER" in sql.errors
-    for option, cause in ("bb=int", "no such field; did you mean b?"), ("b=integr", "write a SQL type"):
+    assert "2 values of a.n cannot be converted to INTEGER" in sql.errors
+    for option, cause in ("bb=int", "no such field; did you mean b?"), ("b=integr", "expected a SQL type"):
         assert sql.run("from mixed", "--type", option)[0] == 1 and cause in sql.errors
 
 
@@ -68,7 +68,10 @@ def test_a_wide_object_and_extreme_numbers_keep_numeric_order(sql):
     ]
     fill(sql, "extreme", *values, {"id": 10**50})
     assert sql.rows("select max(m.n), max(id), max(far) from extreme") == [[100, 2**60 + 100, 1e300]]
-    assert "1 value of id cannot be DECIMAL(38,0)" in sql.errors and "numbers of far, so they are rounded" in sql.errors
+    assert (
+        "1 value of id cannot be converted to DECIMAL(38,0)" in sql.errors
+        and "numbers of far, so they are rounded" in sql.errors
+    )
     sql.rows("select m from extreme order by m['n']")
     assert "m is JSON, which sorts and compares as text" in sql.errors
 
@@ -84,7 +87,7 @@ def test_json_schema_gives_times_and_maps_their_types(sql):
     sql.fill_with_schemas("formats", "JSON", [(json.dumps({"type": "object", "properties": properties}), values)])
     query = """select max("date") + 1, arg_max(_offset, "time"), hour(max("date-time")), max(m.a), sum("any")"""
     assert sql.rows(f"{query}, count(unit) from formats") == [["2026-02-01", 1, 9, 100, 1, 0]]
-    assert "1 value of date cannot be DATE" in sql.errors and "2 values without unit" in sql.errors
+    assert "1 value of date cannot be converted to DATE" in sql.errors and "2 values without unit" in sql.errors
 
 
 def test_avro_gives_maps_and_unions_of_numbers_their_types(sql):
