@@ -33,7 +33,7 @@ def _parser() -> Parser:
     commands = parser.add_subparsers(dest="command", required=True, parser_class=Parser)
     cluster_id = commands.add_parser("cluster-id", help="print the id of the cluster")
     endpoints = commands.add_parser("list-endpoints", help="print the addresses of brokers or controllers")
-    endpoints.add_argument("--include-fenced-brokers", action="store_true", help="also brokers that are fenced")
+    endpoints.add_argument("--include-fenced-brokers", action="store_true", help="include fenced brokers")
     unregister = commands.add_parser("unregister", help="unregister a broker that is permanently gone")
     of_controller = commands.add_parser(
         "unregister-controller", help="unregister a controller that is permanently gone"
@@ -42,9 +42,7 @@ def _parser() -> Parser:
         command.add_argument("--id", "-i", type=int, required=True, metavar="ID", help="its node.id")
     for command in (cluster_id, endpoints, unregister, of_controller):
         add_connection(command, has_short=True)
-        command.add_argument(
-            "--command-config", "--config", "-c", metavar="FILE", help="a file of properties for the client"
-        )
+        command.add_argument("--command-config", "--config", "-c", metavar="FILE", help="a client properties file")
     return parser
 
 

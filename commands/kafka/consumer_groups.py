@@ -24,11 +24,18 @@ OPTIONS: Final = Options(
     "or reset consumer group offsets.",
     (
         *COMMON,
-        Option("type", "with --list show the type, and only groups of these", ValueMode.PERHAPS, "TYPE,..."),
+        Option(
+            "type",
+            "with --list: show each group's type, and list only groups of the given types",
+            ValueMode.PERHAPS,
+            "TYPE,...",
+        ),
         *OF_OFFSETS,
         *TOPICS,
         *RELATIVE,
-        Option("validate-regex", "check an expression for subscriptions, without a cluster", ValueMode.TEXT, "REGEX"),
+        Option(
+            "validate-regex", "validate a subscription regex, without connecting to a cluster", ValueMode.TEXT, "REGEX"
+        ),
     ),
 )
 _STATES: Final = ("Dead", "CompletingRebalance", "PreparingRebalance", "Reconciling", "Stable", "Assigning", "Empty")

@@ -30,7 +30,7 @@ OPTIONS: Final = Options(
     "An interactive shell for getting topic-partition offsets.",
     (
         BOOTSTRAP_SERVER,
-        Option("broker-list", "the older name of that option", ValueMode.TEXT, "HOST:PORT,..."),
+        Option("broker-list", "deprecated alias of --bootstrap-server", ValueMode.TEXT, "HOST:PORT,..."),
         COMMAND_CONFIG,
         Option("topic", "a name or a regular expression", ValueMode.TEXT, "TOPIC"),
         Option("partitions", "only these partitions", ValueMode.TEXT, "N,..."),
@@ -38,7 +38,7 @@ OPTIONS: Final = Options(
         Option("time", "latest, earliest, max-timestamp, or a time in milliseconds", ValueMode.TEXT, "TIME"),
         Option("exclude-internal-topics", "exclude internal topics"),
         Option("offsets", "ignored, as in Apache Kafka since 3.0", ValueMode.NUMBER, "N"),
-        Option("max-wait-ms", "the same", ValueMode.NUMBER, "MS"),
+        Option("max-wait-ms", "ignored, as in Apache Kafka since 3.0", ValueMode.NUMBER, "MS"),
     ),
 )
 _PLACES: Final = {

@@ -38,12 +38,15 @@ COMMON: Final = (
     Option("delete", "delete groups without members"),
     Option("group", "the group (repeatable)", ValueMode.TEXT, "GROUP"),
     Option("all-groups", "all groups"),
-    Option("offsets", "describe offsets, as without it"),
+    Option("offsets", "describe offsets (the default)"),
     Option("members", "describe members"),
     Option(
-        "state", "describe the state; with --list show it, and only groups in these", ValueMode.PERHAPS, "STATE,..."
+        "state",
+        "describe the state; with --list: show each group's state, and list only groups in the given states",
+        ValueMode.PERHAPS,
+        "STATE,...",
     ),
-    Option("verbose", "describe more"),
+    Option("verbose", "show more details"),
     Option("timeout", "how long to wait for the cluster (30000)", ValueMode.NUMBER, "MS"),
 )
 OF_OFFSETS: Final = (

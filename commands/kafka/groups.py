@@ -19,7 +19,7 @@ OPTIONS: Final = Options(
         Option("list", "list groups"),
         Option("group-type", "only groups of this type: classic, consumer, share or streams", ValueMode.TEXT, "TYPE"),
         Option("protocol", "only groups with this protocol type, such as connect", ValueMode.TEXT, "PROTOCOL"),
-        Option("consumer", "only groups of consumers, of both protocols"),
+        Option("consumer", "only consumer groups, with the classic or the consumer protocol"),
         Option("share", "only share groups"),
         Option("streams", "only streams groups"),
     ),

@@ -29,7 +29,7 @@ OPTIONS: Final = Options(
     (
         BOOTSTRAP_SERVER,
         COMMAND_CONFIG,
-        Option("admin.config", "the older name of that option", ValueMode.TEXT, "FILE"),
+        Option("admin.config", "deprecated alias of --command-config", ValueMode.TEXT, "FILE"),
         Option("election-type", "preferred; or unclean, which may lose records", ValueMode.TEXT, "TYPE"),
         Option("topic", "the topic of one partition", ValueMode.TEXT, "TOPIC"),
         Option("partition", "its number", ValueMode.NUMBER, "N"),
@@ -74,7 +74,7 @@ def _named_partitions(options: ParsedOptions) -> list[TopicPartition] | None:
     if options.has("topic"):
         number = int(options.needed("partition"))
         if not 0 <= number < 2**31:
-            raise UsageError(f"{number} is not the number of a partition")
+            raise UsageError(f"{number} is not a valid partition number")
         return [TopicPartition(options.needed("topic"), number)]
     if options.has("partition"):
         raise UsageError("Option partition is only allowed if topic is used")

@@ -36,8 +36,8 @@ class Option(NamedTuple):
     example: str = "VALUE"
 
 
-BOOTSTRAP_SERVER: Final = Option("bootstrap-server", "addresses of brokers", ValueMode.TEXT, "HOST:PORT,...")
-COMMAND_CONFIG: Final = Option("command-config", "a file of properties for the client", ValueMode.TEXT, "FILE")
+BOOTSTRAP_SERVER: Final = Option("bootstrap-server", "broker addresses", ValueMode.TEXT, "HOST:PORT,...")
+COMMAND_CONFIG: Final = Option("command-config", "a client properties file", ValueMode.TEXT, "FILE")
 
 _ZOOKEEPER: Final = "this command line does not support ZooKeeper. Use --bootstrap-server HOST:9092 alone"
 

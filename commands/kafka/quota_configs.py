@@ -57,7 +57,9 @@ def alter(
     known = _OF_IPS if kinds[0] == IPS else _OF_CLIENTS
     unknown = [key for key in (*added, *deleted) if key not in known]
     if unknown:
-        raise UsageError(f"{kinds[0]} have only these configs: {', '.join(known)}; not {escape(', '.join(unknown))}")
+        raise UsageError(
+            f"Invalid config(s) for {kinds[0]}: {escape(', '.join(unknown))}. Valid configs are {', '.join(known)}"
+        )
     entity = {_KINDS[kind].type: name or None for kind, name in zip(kinds, names, strict=True)}
     present = dict(next((quotas for _, quotas in describe_quotas(client, entity)), {}))
     missing = [key for key in deleted if key not in present]

@@ -44,6 +44,8 @@ def run(arguments: Sequence[str]) -> int:
     name, *rest = arguments
     command = COMMANDS.get(name.rpartition(".")[2])
     if command is None:
-        raise UsageError(f"kafka-run-class {escape(name)}: there is no Java here; supported are {', '.join(COMMANDS)}")
+        raise UsageError(
+            f"kafka-run-class {escape(name)}: Java classes cannot be run; the supported names are {', '.join(COMMANDS)}"
+        )
     code: int = import_tool(command).run(rest)
     return code

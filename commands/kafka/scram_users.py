@@ -25,10 +25,10 @@ def describe(client: Client, names: Sequence[str]) -> None:
 def alter(client: Client, user: str, added: Mapping[str, str], deleted: Sequence[str]) -> None:
     """Sets and removes passwords. `added` has texts such as `iterations=8192,password=secret`."""
     if not user:
-        raise UsageError("Passwords are of one user, and there is none for all by default")
+        raise UsageError("A password needs a user name; it cannot be set for the default user")
     others = [key for key in (*added, *deleted) if key not in MECHANISMS]
     if others:
-        raise UsageError(f"Passwords are altered alone, without {escape(', '.join(others))}")
+        raise UsageError(f"Passwords cannot be altered together with other configs: {escape(', '.join(others))}")
     new = {MECHANISMS[key]: _password(key, text) for key, text in added.items()}
     alter_passwords(client, user, new, [MECHANISMS[key] for key in deleted])
 

@@ -59,7 +59,7 @@ OPTIONS: Final = Options(
         Option("create", "create a topic"),
         Option("alter", "give a topic more partitions"),
         Option("delete", "delete topics"),
-        Option("topic", "a name, or for all but --create a regular expression", ValueMode.TEXT, "TOPIC"),
+        Option("topic", "a topic name; except with --create, it may be a regular expression", ValueMode.TEXT, "TOPIC"),
         Option("partitions", "the number of partitions", ValueMode.NUMBER, "N"),
         Option("replication-factor", "the replication factor", ValueMode.NUMBER, "N"),
         Option("replica-assignment", "brokers of each partition, as 1:2,2:3", ValueMode.TEXT, "ID:ID,..."),
@@ -69,9 +69,9 @@ OPTIONS: Final = Options(
         Option("exclude-internal", "exclude internal topics"),
         Option("under-replicated-partitions", "describe only under-replicated partitions"),
         Option("unavailable-partitions", "describe only partitions without a leader"),
-        Option("under-min-isr-partitions", "describe only partitions with fewer replicas in sync than they need"),
-        Option("at-min-isr-partitions", "describe only partitions with no more replicas in sync than they need"),
-        Option("topics-with-overrides", "describe only topics with settings of their own"),
+        Option("under-min-isr-partitions", "describe only partitions whose ISR is smaller than min.insync.replicas"),
+        Option("at-min-isr-partitions", "describe only partitions whose ISR size equals min.insync.replicas"),
+        Option("topics-with-overrides", "describe only topics with config overrides"),
         Option("partition-size-limit-per-response", "the maximum partitions per response", ValueMode.NUMBER, "N"),
         Option("delete-config", "ignored, as in Apache Kafka since 4.0", ValueMode.TEXT, "KEY"),
     ),
@@ -310,7 +310,7 @@ def _assignment(options: ParsedOptions) -> list[list[int]]:
     try:
         assignment = [[int(broker) for broker in partition.split(":")] for partition in text.split(",")]
     except ValueError:
-        raise ValueError(f"--replica-assignment {text}: it must be ids of brokers, as 1:2,2:3") from None
+        raise ValueError(f"--replica-assignment {text}: expected broker ids, such as 1:2,2:3") from None
     for number, replicas in enumerate(assignment):
         if len(set(replicas)) < len(replicas):
             raise ValueError(f"Partition replica lists may not contain duplicate entries: {_ids(replicas)}")
