@@ -80,9 +80,8 @@ class ClusterSeries:
                     points[point.number][broker] = point
         recorded_samples = max(each.recorded_samples for each in self.replies.values())
         self.first_start_ms = None if recorded_samples > call.count * call.resolution else self._find_first_start()
-        """When the cluster began to record time series, at the first start of a broker.
-
-        None if that was before the requested range.
+        """The time of the cluster's very first broker start, when recording began. None if it is before the requested
+        range.
         """
         self._steps = list(self._make_steps(points.values()))
         if window_ms is not None:
@@ -214,9 +213,9 @@ class ClusterSeries:
         return series
 
     def list_exact_lags(self) -> dict[str, list[tuple[float, float]]]:
-        """Returns each group's lag history as (time in seconds, lag) pairs.
+        """Returns each group's lag over time, as (time in seconds, lag) pairs by group id.
 
-        Points at which the lag is zero, or is known only as a lower bound, are left out.
+        Samples that are zero, or only a lower bound, are left out.
         """
         found: dict[str, list[tuple[float, float]]] = {}
         for at_ms, step in zip(self.times_ms, self._steps, strict=True):

@@ -55,10 +55,10 @@ class VoterStatus(NamedTuple):
         return Controller(*seat, self.endpoints.get(seat.id, {}))
 
     def check_can_add(self, new: VoterKey) -> None:
-        """Checks that a controller can become a voter now.
+        """Checks that the controller `new` can become a voter now.
 
-        Raises UnreachableError until it has caught up, and ClientError if removing the old voter with the same id would
-        cost the quorum its majority.
+        Raises UnreachableError if it has not caught up yet. An existing voter with the same node id has to be removed
+        first. Raises ClientError if the quorum would lose its majority by that.
         """
         if new not in self.caught_up:
             raise UnreachableError(f"Controller {new.id} has not caught up with the quorum: is it running?")
@@ -116,10 +116,10 @@ def votes_of(client: Client) -> VoterStatus:
 
 
 def remove_vote(client: Client, node: int, votes: VoterStatus | None = None) -> None:
-    """Removes a node from the voters, unless the quorum would lose its majority.
+    """Removes a node from the voters. Raises ClientError if the quorum would lose its majority.
 
-    The majority is checked right before the removal, because a prompt or a replica move may have taken hours. So pass
-    `votes` only if you have just fetched it.
+    The check needs the voters' current state, and fetches it by default. Pass `votes` only if you have just fetched it,
+    not from before a prompt or a replica move.
     """
     votes = votes or observe_votes(client)
     if node in votes.voters:

@@ -106,7 +106,9 @@ class Connection:
         self._last_correlation_id = 0
         self._ranges = BEFORE_AGREEMENT
         self._is_authenticated = False
-        """Whether the node has accepted this client, either by a login or by serving a request without one."""
+        """Whether the node has accepted this client. It has if a login succeeded, or if it served a request without a
+        login.
+        """
         self.has_fixed_deadlines = True
         """Whether deadlines stay fixed even while data is being transferred.
 

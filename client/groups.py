@@ -302,9 +302,10 @@ def committed(client: Client, group: str, *, requires_stable: bool = False) -> d
 def stable_offsets(
     client: Client, group: str, partitions: Collection[TopicPartition]
 ) -> tuple[dict[TopicPartition, Position], set[TopicPartition]]:
-    """Returns a group's committed offsets in `partitions`, and the partitions whose offset is not final yet.
+    """Fetches a group's committed offsets in `partitions`. Returns a pair: the offsets, and a set of pending
+    partitions.
 
-    An offset is not final while an open transaction is committing it.
+    A partition is pending while an open transaction is committing an offset for it.
     """
     return client.retry(lambda: _fetch_offsets(client, group, partitions, True))
 

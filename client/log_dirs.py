@@ -58,10 +58,10 @@ def describe_log_dirs(
 def leader_sizes(
     client: Client, leaders: Mapping[TopicPartition, int | None], *, asks_for_all: bool = False
 ) -> dict[TopicPartition, int]:
-    """Returns the size of each partition on its leader, leaving out sizes that are not reported.
+    """Returns the size in bytes of each partition on its leader. Partitions whose size is not reported are left out.
 
-    With `asks_for_all`, the request asks for all of a broker's partitions instead of listing them, which keeps it
-    small.
+    By default the requests list the wanted partitions. With `asks_for_all`, they ask for all partitions instead, which
+    makes the requests smaller.
     """
     brokers = sorted({leader for leader in leaders.values() if leader is not None})
     found, _ = describe_log_dirs(client, brokers, None if asks_for_all else leaders.keys())

@@ -24,10 +24,10 @@ class UnreachableListener(NamedTuple):
 
 
 def ask_health(client: Client, broker: int) -> HealthStatus | None:
-    """Returns a broker's health status.
+    """Returns a broker's health status, or None if the broker has none or denies the request.
 
-    Returns None for Apache Kafka and older releases, which have no health status. They may also deny the request, even
-    if the user may describe the cluster.
+    Apache Kafka and older releases have no health status. They may deny the request even to a user who may describe the
+    cluster.
     """
     try:
         return next(iter(ask_status(client, broker, HEALTH_STATUS_KEY, HealthStatus)), None)

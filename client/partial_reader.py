@@ -100,9 +100,10 @@ class PartialReader:
         return {each.group: each for of_broker in found for each in of_broker}
 
     def _repeat(self, attempt: Callable[[], list[str]]) -> list[str]:
-        """Repeats `attempt`, which returns a list of missing items, until nothing is missing.
+        """Calls `attempt` until it returns an empty list. `attempt` returns the names of the items that it could not
+        read.
 
-        It gives up once a leader election has had time to finish, and returns the items that are still missing.
+        Gives up after the time that a leader election takes, and returns the last list.
         """
         until_s = time.monotonic() + ELECTION_S
         while (missing := attempt()) and not self._has_waited:

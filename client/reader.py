@@ -230,9 +230,10 @@ class Reader:
         return failed
 
     def _settle(self, topic: str, error_code: int, leaders: Mapping[int, int]) -> list[Fetched]:
-        """Stores the leaders of a topic's partitions.
+        """Applies the Metadata response for one topic. `leaders` has the leader's broker id by partition number.
 
-        Returns a `Fetched` with the error for each partition that has failed permanently.
+        If the topic has a non-retriable error, or has been missing for a while, returns a `Fetched` with that error for
+        each partition.
         """
         wanted = [each for each in self._positions if each.topic == topic and each not in self._brokers]
         if error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
@@ -271,7 +272,11 @@ class Reader:
         self._client.map_by_key(resolve, places)
 
     def _validate_positions(self) -> list[Fetched]:
-        """Asks new leaders whether their logs were truncated below the read positions, and if so moves those back."""
+        """Checks for log truncation in the partitions that have a new leader.
+
+        If a log was truncated below the read position, the position moves back. Returns a `Fetched` with `is_truncated`
+        set for each such partition.
+        """
         by_leader: dict[int, list[TopicPartition]] = {}
         for partition in self._positions:
             if partition in self._brokers and self._epochs.needs_validation(partition):

@@ -33,7 +33,7 @@ FETCH_BYTES: Final = 8 << 20
 PAUSE_S: Final = 0.1
 """The pause after a failure.
 
-It is also the heartbeat interval while the member is still waiting for the assignment of a subscribed topic.
+A member also sends heartbeats at this short interval while a subscribed topic is still missing from its assignment.
 """
 QUIET_S: Final = 5.0
 """How long a retriable error must last before it is reported.

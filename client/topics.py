@@ -331,9 +331,8 @@ def _create(
 
 
 def _find_equal(client: Client, wanted: NewTopic) -> Topic | None:
-    """Returns the existing topic with the name of `wanted`, if it has the wanted partitions, replicas and settings.
-
-    Otherwise returns None.
+    """Returns the existing topic if it matches `wanted` in name, partitions, replicas and settings, and otherwise
+    None.
     """
     from client.configs import TOPIC, Resource, describe_configs
 

@@ -94,7 +94,7 @@ def find_broker_key(name: str) -> ConfigKey | None:
 
 
 def merge_layers(static: Mapping[str, str], *layers: Mapping[str, str]) -> dict[str, str]:
-    """Returns the effective values, with the dynamic layers over the static one; the last layer wins."""
+    """Applies layers of dynamic settings on top of the `static` settings, and returns the result. Later layers win."""
     texts = dict(static)
     for layer in layers:
         for name, text in layer.items():

@@ -161,8 +161,10 @@ class ConfigLayers:
         cluster_default: Mapping[str, str] | None = None,
         broker: Mapping[str, str] | None = None,
     ) -> None:
-        """Layers the dynamic settings over the static ones, ignoring each dynamic value that is invalid or
-        contradicts the others.
+        """Applies the dynamic settings on top of the `static` configuration.
+
+        `cluster_default` has the settings for all brokers, and `broker` those for this broker. A dynamic value is
+        ignored if it is invalid, or contradicts other settings.
         """
         self.static = static
         usable = select_usable(static, cluster_default or {}, broker or {})
@@ -442,9 +444,9 @@ def _broker_key(name: str) -> ConfigKey:
 
 
 def _check_repetitions(key: ConfigKey | None, text: str) -> None:
-    """Rejects duplicate entries in a new value of a list setting, as Kafka does.
+    """Raises BadValueError if a list setting's new value has the same entry twice, as Kafka does.
 
-    Values from server.properties, and values that are already stored, may have duplicates.
+    Only new values are checked. Those in server.properties, or already stored, may have duplicates.
     """
     if key is None or key.type is not Type.LIST or not text.strip():
         return

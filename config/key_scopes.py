@@ -135,9 +135,10 @@ _PLUGIN_PREFIXES: Final = {
 
 
 def find_table_name(name: str, settings: Mapping[str, str | None]) -> str | None:
-    """Returns a key's canonical name: without a listener prefix, and with its plug-in's default prefix.
+    """Returns the name under which a setting is defined in the key tables, or None if it is unknown.
 
-    Returns None for an unknown key.
+    A prefix `listener.name.NAME.` is removed. If `settings` give a plug-in a custom prefix, it is replaced by the
+    default one.
     """
     names = [name]
     for prefix_key, usual in _PLUGIN_PREFIXES.items():

@@ -78,8 +78,11 @@ def check_processes(config: NodeConfig, count: int) -> None:
 
 
 def _with_controller_port(config: NodeConfig) -> list[Endpoint]:
-    """Returns all listeners, with each controller listener moved to a port that no other node of `serve --processes`
-    uses."""
+    """Returns all listeners, with new ports for the controller listeners.
+
+    `serve --processes` shifts each further node's ports by 10. The new ports are chosen so that they never collide with
+    a shifted broker or metrics port.
+    """
     taken = {config.metrics_port % PORTS_APART, *(endpoint.port % PORTS_APART for endpoint in config.broker_listeners)}
     endpoints = list(config.broker_listeners)
     first = max(endpoint.port for endpoint in endpoints) or DEFAULT_PORT

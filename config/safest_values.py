@@ -27,10 +27,10 @@ def _choose_smallest(values: Sequence[str]) -> str:
 
 
 def _choose_common_policies(values: Sequence[str]) -> str:
-    """Returns the safest of several cleanup.policy values: the policies that all of them contain.
+    """Returns the safest of several cleanup.policy values, which is their intersection.
 
-    Neither `compact` nor `delete` is safer than the other, because each removes records that the other keeps. An empty
-    result removes no records.
+    For example, `compact,delete` and `delete` give `delete`. `compact` and `delete` give the empty policy, which
+    removes nothing, because each of the two removes records that the other keeps.
     """
     return ",".join(sorted(set.intersection(*(set(each.split(",")) for each in values))))
 

@@ -176,8 +176,10 @@ class _Translation:
         return None if password is None else (self._environ.get(node.user_variable, node.default_user), password)
 
     def _login(self, node: _NodeLogin, listener_name: str) -> tuple[str, str] | None:
-        """Returns the user name and password with which nodes log in to a listener. If they are not set, it records an
-        error and returns None."""
+        """Returns the user name and password with which nodes log in to each other at a listener.
+
+        If their variables are not set, adds a message to `missing_logins`, and returns None.
+        """
         login = self._credentials(node)
         if login is None:
             self.result.missing_logins.append(

@@ -107,8 +107,8 @@ def local_retention(values: Mapping[str, ConfigValue], unit: str) -> int:
 def is_tiered_and_compacted(values: Mapping[str, ConfigValue]) -> bool:
     """Whether a topic is both tiered and compacted.
 
-    A topic cannot be configured with both. But a tiered topic can become compacted if it inherits the broker's
-    log.cleanup.policy, and that changes later.
+    Setting both on a topic is rejected. But a tiered topic can inherit log.cleanup.policy from the broker, and that
+    default can later change to `compact`.
     """
     return bool(values[ENABLE]) and "compact" in as_list(values["cleanup.policy"])
 

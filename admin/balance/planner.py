@@ -79,10 +79,11 @@ def plan_decommission(layout: Layout, leaving: Collection[int], directory: str |
 
 
 def is_in(layout: Layout, broker: int, paths: Mapping[int, str], directory: str | None) -> bool:
-    """Whether a broker's replica is in the log directory `directory`. Always True if `directory` is None.
+    """Whether a broker's replica of a partition is in the log directory `directory`. Always True if `directory` is
+    None.
 
-    `paths` maps broker ids to the directories of the partition's replicas. Brokers do not report the replicas in an
-    offline directory. So if `directory` is offline, a replica that is missing from `paths` is assumed to be there.
+    `paths` has the directory of each replica, by broker id. Brokers do not report the replicas in an offline directory.
+    So a replica without an entry is assumed to be in `directory` if that directory is offline.
     """
     if directory is None or paths.get(broker) == directory:
         return True
@@ -308,9 +309,9 @@ class _Planner:
         return bool(targets)
 
     def demote_full_replicas(self) -> None:
-        """Picks another preferred leader for each moved partition whose first replica is on a full disk.
+        """Changes the preferred leader of each moved partition if that leader's disk is full.
 
-        A move ends with a preferred leader election, and a leader on a full disk would reject writes.
+        Each move ends with a preferred leader election. A leader with a full disk would then reject writes.
         """
         for partition, replicas in enumerate(self._replicas):
             is_moved = self.is_reassigned(partition) or self._paths[partition] != self.partitions[partition].directories

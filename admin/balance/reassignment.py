@@ -134,9 +134,10 @@ class _Planner:
         return False
 
     def _dispensable(self, replicas: Sequence[int]) -> int:
-        """Returns the broker whose replica is best to remove when the replication factor is lowered.
+        """Chooses which broker to drop from `replicas` when the replication factor is lowered.
 
-        It never chooses the preferred leader, and prefers a replica that shares its machine or rack with another.
+        The preferred leader is never dropped. The first choice is a broker that shares a machine or rack with another
+        replica.
         """
         return min(
             replicas[1:],

@@ -159,9 +159,11 @@ class ReplicaBalancer:
         return self._transfer(self._movable[source], source, target, most)
 
     def _transfer(self, candidates: list[int], source: int, target: int, most: int) -> int:
-        """Moves up to `most` replicas from one bin (broker or directory) to another, and returns how many moved.
+        """Moves up to `most` of the `candidates` from the broker or directory `source` to `target`. Returns how many
+        moved.
 
-        It prefers replicas of a size that evens out both the bytes and the replica counts of the two bins.
+        It prefers replicas whose size is near the byte difference divided by the replica count difference. Moving these
+        evens out bytes and counts together.
         """
         ideal = (self._excess[source] - self._excess[target]) / max(self._counts[source] - self._counts[target], 1)
         largest = self._allowed_bytes(source, target)
@@ -246,9 +248,10 @@ class ReplicaBalancer:
         return self._swap_sizes(candidates[end:], source, target, gap)
 
     def _swap_sizes(self, candidates: list[int], source: int, target: int, gap: int) -> bool:
-        """Swaps a large replica on `source` with a smaller one on `target`, to reduce the size difference `gap`.
+        """Swaps a large replica on `source` with a smaller one on `target`. Returns whether a swap was made.
 
-        This is for replicas that are too large to move without a swap. Returns whether it found a pair to swap.
+        `source` has `gap` bytes more than `target`. A swap can narrow that gap even if every replica is too large to
+        move on its own.
         """
         for partition in islice((each for each in candidates if self._can_move(each, source, target)), SWAP_CANDIDATES):
             size = self._sizes[partition]

@@ -88,9 +88,9 @@ class ProblemTracker:
 
     @property
     def needs_rebalances(self) -> bool:
-        """Whether the next check must read past rebalances from `__consumer_offsets`.
+        """Whether the next check must read the groups' past rebalances from `__consumer_offsets`.
 
-        Checks do this only occasionally, unless a group keeps rebalancing.
+        Normally only an occasional check does. While a group keeps rebalancing, every check does.
         """
         is_suspected = any(each.finding.kind == kinds.GROUP_REBALANCES for each in self._problems.values())
         return is_suspected or self._checks % CHECKS_PER_REBALANCE_READ == 0

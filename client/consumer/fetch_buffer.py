@@ -56,10 +56,7 @@ class _PartitionState:
         """The leader epoch of the last delivered record."""
         self.fetched: list[Fetched] = []
         self.is_paused = True
-        """Whether fetching is paused for this partition.
-
-        A poll resumes it once the buffered records, `fetched`, are used up.
-        """
+        """Whether fetching is paused for this partition. A poll resumes fetching once the buffer `fetched` is empty."""
 
 
 class PollResult(Generic[T]):
@@ -196,10 +193,9 @@ class FetchBuffer:
                 self._pause(partition, state)
 
     def _collect(self, result: PollResult[T], state: _PartitionState, fetched: Fetched) -> bool:
-        """Adds fetched records to a poll result.
+        """Adds one partition's fetched records to a poll result, and returns whether the poll can take more of them.
 
-        Returns whether more records of the partition may be added in this poll. False if the result is full or an error
-        occurred.
+        Returns False if the result is full, or if the records cannot be decoded or converted.
         """
         try:
             if not result.is_full:

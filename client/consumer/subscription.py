@@ -41,7 +41,7 @@ class Subscription:
         return not self.topics or any(topic not in self._counts for topic in self.topics)
 
     def is_newer(self, partition: TopicPartition) -> bool:
-        """Returns whether the partition was created after the subscription."""
+        """Whether the partition was created after this consumer subscribed."""
         return self._first_counts is not None and partition.partition >= self._first_counts.get(partition.topic, 0)
 
     def has_changed(self) -> bool:

@@ -242,9 +242,9 @@ class Transport:
 
 
 def _error_of(failures: Mapping[Endpoint, _Failure]) -> ClientError:
-    """Returns the error to raise after all URLs have failed.
+    """Returns the error to raise after a request has failed at all of the registry's URLs.
 
-    It prefers a registry's own message, which says more than a failed connection.
+    If any URL returned an error response, that error is used, because it says more than a failed connection.
     """
     for failure in failures.values():
         if isinstance(failure.error, RegistryRefusedError):

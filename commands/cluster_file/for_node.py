@@ -73,8 +73,8 @@ def _attempt(request: ApplyRequest, connected: socket.socket) -> ApplyReport:
 def _possible_keys(file: str) -> list[str]:
     """Guesses which topics a cluster file declares, when the file cannot be parsed.
 
-    Returns every word that could be a YAML key, because it begins a line or precedes a colon. Other words are left out:
-    a topic that is only mentioned in an ACL, for example, is not declared.
+    Topics are declared as YAML keys. So this returns every word that begins a line or is followed by a colon. A topic
+    that is only mentioned, for example in an ACL, is not returned.
     """
     try:
         with open(file, encoding="utf-8", errors="replace") as source:

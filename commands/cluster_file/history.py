@@ -47,10 +47,10 @@ class History:
 
 
 def user_digest(name: str, user: User) -> str:
-    """Returns the digest that identifies a declared user in the history.
+    """Returns the digest by which brokers remember that a user from the cluster file has existed.
 
-    The digest ignores which file or variable holds the password. Otherwise, a user who was deleted because of a leaked
-    password would be created again as soon as the password is moved to another file.
+    A remembered user is not created again after a deletion. The digest leaves out where the password is stored.
+    Otherwise, moving a leaked password to another file would bring the deleted user back.
     """
     return _digest("user", name, user.mechanisms)
 

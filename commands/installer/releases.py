@@ -126,10 +126,10 @@ class Releases:
         self._publish(temporary, VENV)
 
     def _publish(self, temporary: Path, release: str) -> None:
-        """Moves a prepared folder into place as a stored release.
+        """Renames the prepared folder `temporary` to `releases/<release>`.
 
-        If that release is already stored, the stored folder is repaired in place. It is never removed first, because
-        the release may be active or needed for a rollback.
+        If that folder already exists, only its differing files are replaced. It is never deleted first, because it may
+        be running, or needed for a rollback.
         """
         make_folder(self.folder, EXECUTABLE)
         run_tool("sync", "-f", str(temporary))

@@ -168,10 +168,10 @@ class KeyWarning:
 
     @cached_property
     def _may_have_registry(self) -> bool:
-        """Whether the user has named a schema registry, or the cluster has a `_schemas` topic.
+        """Whether a schema registry seems to be in use: the user has named one, or the cluster has a `_schemas` topic.
 
-        The registry's default port is not probed, because a node starts its registry on the first connection, even if
-        nobody has ever used it.
+        Probing the registry's default port would have a side effect: the first connection makes a node start its
+        registry.
         """
         return named_url(self._options) is not None or SCHEMAS_TOPIC in topic_names(self._client)
 

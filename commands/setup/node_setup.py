@@ -323,9 +323,10 @@ class NodeSetup:
         self.start_and_wait()
 
     def finish_interrupted_restart(self) -> NodeSetup:
-        """Starts the node if an interrupted restart has left it stopped, and waits until a running node responds.
+        """Makes sure that the node is up if an earlier command was interrupted while restarting it.
 
-        Returns the `NodeSetup` to use from then on, whose `was_running` is up to date.
+        Starts the node if that restart left it stopped. If it is running, waits until it responds. Continue with the
+        returned `NodeSetup`, whose `was_running` is up to date.
         """
         if self.was_running:
             self.wait_until_responding(str(self.node.broker_address))

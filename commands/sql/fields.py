@@ -45,10 +45,9 @@ class FieldCounter:
         return self._group(f"select j, j ->> '$' as x from ({values})", expression)
 
     def count_column_by(self, name: str, expression: str) -> Counter[Any]:
-        """Groups the values of the column `_key` or `_value` by the result of an SQL expression, and returns the size
-        of each group.
+        """Counts the rows by the result of an SQL `expression`, as GROUP BY does.
 
-        The expression refers to a value as `x`.
+        In the expression, `x` stands for the column `name`, which is `_key` or `_value`.
         """
         return self._group(f"select {name} as x from {self._table}", expression)
 

@@ -130,10 +130,9 @@ class RecordFields:
 
     def __init__(self) -> None:
         self.histories: dict[int, History] = {}
-        """The history of each field, by field id.
+        """Each field's types across the schema versions, by field id. The fields of the newest version come first.
 
-        The fields of the newest schema version come first. Each history starts at the oldest version, among those added
-        so far, that has the field.
+        Versions are added from newest to oldest. Each `History` starts at the oldest added version that has the field.
         """
         self.own: dict[int, History] = {}
         """The histories of the fields that exist in the oldest schema version added so far, by field id."""

@@ -73,7 +73,10 @@ def _count_known(machines: Mapping[int, Machine]) -> int:
 
 
 def _find_all_machines(snapshot: Snapshot) -> dict[int, Machine]:
-    """Returns the machine of each node. Dedicated controllers are included only if some broker's host is known."""
+    """Returns the machine of each node, by node id.
+
+    Nodes that are only controllers are left out if no broker's machine is known.
+    """
     hosts = list_hosts(snapshot)
     if snapshot.quorum is not None and _count_known(find_machines(hosts)):
         hosts = {each.id: each.host for each in snapshot.quorum.voters} | hosts

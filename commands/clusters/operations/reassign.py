@@ -130,8 +130,9 @@ def _warn_of_held_up_writes(client: Client, moves: Moves) -> None:
 
 
 def _start_moves(client: Client, moves: Moves, rate: int | None, attempts: Attempts) -> Collection[TopicPartition]:
-    """Starts the reassignments, and returns the partitions that the cluster rejected. If none starts, the throttle is
-    removed.
+    """Sets the throttle, starts the reassignments, and returns the partitions that the cluster rejected.
+
+    If all are rejected, the throttle is removed again.
     """
     unused = client.clone()
 

@@ -53,7 +53,7 @@ class VoteRemoval:
         self.rejoining = {node for node, each in rejoins.items() if each}
         """The ids of the running nodes that have controller.quorum.auto.join.enable set.
 
-        They would rejoin at once, so they can be removed from the voters only after they have stopped.
+        If such a node were removed from the voters, it would add itself again at once. It must be stopped first.
         """
         self.removed = leaving - self.rejoining
 

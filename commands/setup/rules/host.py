@@ -89,7 +89,10 @@ def require_node(installation: Installation, host: Host, address: str) -> NodeSp
 def check_data_of_new_cluster(
     state: HostState, node: NodeSpec, identity: MetaProperties | None, cluster_id: str
 ) -> None:
-    """Raises SetupError if a new cluster's data folder is already formatted, unless an interrupted `init` did that."""
+    """Raises SetupError if the data folder for a new cluster is already formatted.
+
+    A folder that an interrupted `init` has formatted for this same cluster is accepted.
+    """
     if identity is None or (state is HostState.FOUNDING and identity.cluster_id == cluster_id):
         return
     raise SetupError(

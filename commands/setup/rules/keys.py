@@ -62,19 +62,21 @@ def check_not_outdated(installation: Installation, file: Path, key: ClusterKey, 
 
 
 def check_is_new(file: Path, key: ClusterKey) -> None:
-    """Raises SetupError if the key given to `replace-key --key` is a cluster's first key, and so not a replacement.
+    """Raises SetupError if the key given to `replace-key --key` is the cluster's original key, rather than a
+    replacement.
 
-    Any later key is accepted, even if the host already has it, so that an interrupted command can be repeated.
+    A replacement is accepted even if the host already has it, so that an interrupted command can be repeated.
     """
     if key.serial == 1:
         raise SetupError(f"{file} is not a new key: copy it from the machine where `replace-key` ran first")
 
 
 def check_can_create_key(state: HostState) -> None:
-    """Raises SetupError unless the host is fully set up, and so may create a new cluster key.
+    """Raises SetupError unless this host is fully set up, which `replace-key` needs in order to create a new cluster
+    key.
 
-    This host's node is the first to get the new key. It must be able to start, because the cluster's passwords have
-    already changed by then.
+    The command changes the cluster's passwords, and then restarts this host's node first. That node must be able to
+    start.
     """
     if state is not HostState.SET_UP:
         raise SetupError(
