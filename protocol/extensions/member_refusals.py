@@ -35,7 +35,8 @@ SESSION_TIMEOUT_REMEDY = (
 _TEXTS: Final[dict[str, tuple[str, str]]] = {
     MemberCause.NO_COMMON_ASSIGNOR: (
         "its assignors ({name}) include none that all other members have ({detail})",
-        "list one of the group's assignors in its partition.assignment.strategy too, or stop all other members first",
+        "list one of the group's assignors in its partition.assignment.strategy too, or stop all other members first. "
+        "librdkafka cannot list cooperative-sticky together with another assignor",
     ),
     MemberCause.OTHER_GROUP_TYPE: (
         "it is a {name} client, and the group is a {detail} group",
