@@ -5,8 +5,8 @@ consolidation a restore would need a request for each range, and one long-lived 
 expiring.
 
 Neighbouring small ranges are joined. A joined range is joined again only once the newer ranges add up to half its size,
-so a byte is uploaded a logarithmic number of times. Ranges are also moved out of objects that are tiny or mostly
-unused. This module does no I/O.
+so a byte is uploaded a logarithmic number of times. Ranges are also moved out of objects that are mostly unused,
+or tiny and shared by few ranges. This module does no I/O.
 
 A point then has about one range for every 6 MB, and up to 120 per partition. In a simulation of 1,000 partitions, with
 sizes in place of records, a day at 20 MB/s retained 1,728 GB in 385,000 ranges, and uploaded 3,530 GB.
@@ -25,6 +25,12 @@ from storage.backup.points import PartitionBackup, PartitionKey, Range
 SMALL_RANGE_BYTES: Final = 2 << 20
 TINY_RANGE_BYTES: Final = 16 << 10
 TINY_OBJECT_BYTES: Final = 1 << 20
+MANY_RANGES: Final = 32
+"""An object with this many live ranges is kept even if it is tiny.
+
+The uploader limits the number of files for one object, to as few as this. So the small logs of many idle partitions
+would end up in tiny objects again, and be uploaded again by every pass.
+"""
 BYTES_PER_POINT: Final = OBJECT_BYTES_MAX
 BYTES_PER_NEW_BYTE: Final = 2
 
@@ -45,11 +51,14 @@ def begin_consolidation(
     time slicing.
     """
     live: Counter[str] = Counter()
+    counts: Counter[str] = Counter()
     for partition in partitions.values():
         for each in partition.ranges:
             live[each.key] += each.size
+            counts[each.key] += 1
         yield
-    wasteful = {key for key in live if object_sizes[key] < TINY_OBJECT_BYTES or 2 * live[key] < object_sizes[key]}
+    tiny = {key for key in live if object_sizes[key] < TINY_OBJECT_BYTES and counts[key] < MANY_RANGES}
+    wasteful = tiny | {key for key in live if 2 * live[key] < object_sizes[key]}
 
     def choose(ranges: Sequence[Range]) -> list[list[Range]]:
         return [group[::-1] for group in _groups(ranges) if len(group) > 1 or group[0].key in wasteful][::-1]

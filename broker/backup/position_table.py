@@ -36,6 +36,8 @@ class PositionTable:
         """The partitions whose snapshot has changed or been removed since the last report."""
         self._incomplete: dict[PartitionKey, None] = {}
         """The compacted logs whose size could not be read without waiting. The next attempt may succeed."""
+        self._active: list[PartitionKey] = []
+        """Some partitions whose positions changed at the last cut. They are the most likely to change again."""
         self._version = 0
 
     def take_snapshots(self, replicas: Replicas) -> None:
@@ -72,6 +74,7 @@ class PositionTable:
                 self._positions[key] = position
                 changed.append(position)
         self._outdated = {}
+        self._active = [each.key for each in changed[:COMPARED_AT_ONCE]]
         self._incomplete = {
             key: None for key, each in found.items() if each and each.is_compacted and each.committed_bytes < 0
         }
@@ -87,6 +90,11 @@ class PositionTable:
         digest, total = self.digest, 0
         if self._outdated:
             return b""
+        # A change that is found here saves going through the idle logs, which the cut is about to do anyway.
+        active = ((key, replicas[key]) for key in self._active if key in replicas)
+        for key, snapshot in _find_changed(active, self.snapshots)[1].items():
+            if snapshot.position() != self._positions.get(key):
+                return b""
         left = iter(dict(replicas).items())
         for _ in range(0, len(replicas), COMPARED_AT_ONCE):
             count, changed = _find_changed(islice(left, COMPARED_AT_ONCE), self.snapshots)

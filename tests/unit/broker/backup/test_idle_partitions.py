@@ -9,7 +9,7 @@ from unittest.mock import patch
 import pytest
 from msgspec.structs import replace
 
-from broker.backup import position_table, writer
+from broker.backup import position_table, uploader, writer
 from broker.backup.coordinator import Coordinator
 from broker.backup.log_snapshot import LogSnapshot
 from broker.backup.messages import Resume
@@ -21,6 +21,7 @@ from protocol.records.batch import iter_batches
 from restore.verification import verify
 from storage.log_config import LogConfig
 from tests.support import requests_in_memory as requests
+from tests.support.work import calls_of
 from tests.unit.broker.backup.cluster import BackupCluster
 
 KEY = bytes(16), 0
@@ -133,6 +134,47 @@ def test_idle_partitions_add_no_calls_to_a_point(monkeypatch):
         return len(calls)
 
     assert count_calls(100) == count_calls(10) > 0
+
+
+def test_a_poll_finds_an_active_partition_without_going_through_the_idle_ones():
+    def count_calls(idle_count):
+        table, replicas = PositionTable(), {(KEY[0], each): make_replica() for each in range(idle_count + 1)}
+        for (_, number), replica in replicas.items():
+            replica.topic_partition.partition = number
+        take_cut(table, replicas)
+        replicas[KEY[0], idle_count].log.high_watermark += 1
+        digest = take_cut(table, replicas).digest
+        assert run_to_completion(table.read_digest(replicas)) == digest
+        replicas[KEY[0], idle_count].log.high_watermark += 1
+        assert run_to_completion(table.read_digest(replicas)) == b""
+        return calls_of(lambda: run_to_completion(table.read_digest(replicas)))
+
+    assert count_calls(2000) == count_calls(10)
+
+
+@pytest.mark.parametrize(("deleted_count", "is_moved"), [(0, False), (50, True)])
+def test_consolidation_leaves_idle_partitions_alone_until_their_object_is_mostly_unused(
+    deleted_count, is_moved, monkeypatch
+):
+    monkeypatch.setattr(writer, "POINTS_PER_FULL", 3)
+    cluster, idle = BackupCluster(1), range(uploader.SCARCE_FILES_MAX)
+
+    async def scenario():
+        await cluster.create("orders")
+        await cluster.create("idle", len(idle) + deleted_count)
+        await cluster.produce("idle", b"value", range(len(idle) + deleted_count))
+        await cluster.until_backed_up()
+        before = [cluster.backup_of("idle", each).ranges for each in idle]
+        with patch.object(Coordinator, "_is_erasure_due", return_value=False):
+            for each in range(deleted_count):
+                cluster.log("idle", len(idle) + each).advance_log_start_offset(1)
+            for _ in range(2 * writer.POINTS_PER_FULL + 1):
+                await cluster.produce("orders", b"value")
+                await cluster.until_backed_up()
+        assert ([cluster.backup_of("idle", each).ranges for each in idle] != before) == is_moved
+        assert all(cluster.values("idle", each) == [b"value"] for each in idle)
+
+    cluster.run(scenario)
 
 
 def committed_values(log):
