@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from typing import Final, NamedTuple, TypeAlias
 
 from client.client import Client
 from client.errors import ClientError, check
 from protocol.errors import ErrorCode
-from protocol.ids import TopicPartition
+from protocol.ids import TopicPartition, by_topic
 from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 
@@ -27,6 +27,9 @@ READ_COMMITTED: Final = 1
 UNKNOWN: Final = -1
 
 Offsets: TypeAlias = dict[TopicPartition, int]
+EndOffset: TypeAlias = ListOffsetsResponse.ListOffsetsPartitionResponse
+EndOffsets: TypeAlias = dict[str, list[EndOffset]]
+"""By topic, the end offset or the error of each partition, as a broker has sent them."""
 
 
 class Offset(NamedTuple):
@@ -130,15 +133,56 @@ def offsets_from(
     }
 
 
+def end_offsets_from(
+    client: Client, broker: int, wanted: Mapping[str, Sequence[int]], isolation: int = 0
+) -> EndOffsets:
+    """Asks one broker for the end offsets of partitions, which are given by topic.
+
+    For thousands of partitions this is much cheaper than `offsets_from`, because it builds no key for each.
+    """
+    entries = {
+        number: ListOffsetsRequest.ListOffsetsPartition(partition_index=number, timestamp=LATEST)
+        for number in set[int]().union(*wanted.values())
+    }
+    topics = [
+        ListOffsetsRequest.ListOffsetsTopic(name=topic, partitions=[entries[each] for each in numbers])
+        for topic, numbers in wanted.items()
+    ]
+    found: EndOffsets = {}
+    for answered in _send(client, broker, topics, isolation).topics:
+        found.setdefault(answered.name, []).extend(answered.partitions)
+    return found
+
+
 def unusable_logs(client: Client, leader: int, partitions: Collection[TopicPartition]) -> list[TopicPartition]:
     """Returns the partitions that a broker leads without being able to read or write their logs."""
-    response = _ask(client, leader, dict.fromkeys(partitions, LATEST))
+    return find_unusable(end_offsets_from(client, leader, by_topic(partitions)))
+
+
+def find_unusable(ends: EndOffsets) -> list[TopicPartition]:
     return [
-        TopicPartition(answered.name, each.partition_index)
-        for answered in response.topics
-        for each in answered.partitions
-        if each.error_code == ErrorCode.KAFKA_STORAGE_ERROR
+        TopicPartition(topic, each.partition_index)
+        for topic, partitions in ends.items()
+        for each in partitions
+        if each.error_code and each.error_code == ErrorCode.KAFKA_STORAGE_ERROR
     ]
+
+
+def find_blocked(high_watermarks: EndOffsets, last_stable: EndOffsets) -> list[TopicPartition]:
+    """Returns the partitions in which a transaction is open, in sorted order.
+
+    The high watermarks must have been read first, or records written in between would look like an open transaction.
+    """
+    found = []
+    for topic, ends in high_watermarks.items():
+        if (partitions := last_stable.get(topic, [])) != ends:
+            stable = {each.partition_index: each.offset for each in partitions if not each.error_code}
+            found += [
+                TopicPartition(topic, each.partition_index)
+                for each in ends
+                if not each.error_code and stable.get(each.partition_index, each.offset) < each.offset
+            ]
+    return sorted(found)
 
 
 def _ask(
@@ -148,14 +192,22 @@ def _ask(
     for (topic, partition), timestamp in wanted.items():
         entry = topics.setdefault(topic, ListOffsetsRequest.ListOffsetsTopic(name=topic))
         entry.partitions.append(ListOffsetsRequest.ListOffsetsPartition(partition_index=partition, timestamp=timestamp))
+    oldest = max((_SINCE.get(timestamp, 0) for timestamp in wanted.values()), default=0)
+    return _send(client, broker, list(topics.values()), isolation, replica_id, oldest)
+
+
+def _send(
+    client: Client,
+    broker: int,
+    topics: list[ListOffsetsRequest.ListOffsetsTopic],
+    isolation: int,
+    replica_id: int = CLIENT,
+    oldest: int = 0,
+) -> ListOffsetsResponse:
     request = ListOffsetsRequest(
-        replica_id=replica_id,
-        isolation_level=isolation,
-        topics=list(topics.values()),
-        timeout_ms=client.request_timeout_ms,
+        replica_id=replica_id, isolation_level=isolation, topics=topics, timeout_ms=client.request_timeout_ms
     )
-    oldest = max([2 if isolation else 0, *(_SINCE.get(timestamp, 0) for timestamp in wanted.values())])
-    return client.ask(request, ListOffsetsResponse, broker, oldest=oldest)
+    return client.ask(request, ListOffsetsResponse, broker, oldest=max(oldest, 2 if isolation else 0))
 
 
 def _list_at_leader(

@@ -7,7 +7,7 @@ requests go to another broker.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from typing import Final, TypeVar
@@ -152,10 +152,16 @@ def reachable(snapshot: Snapshot) -> list[Broker]:
     return [each for each in snapshot.brokers if each.probe is not None and each.probe.outcome is Outcome.ANSWERS]
 
 
-def led_partitions(snapshot: Snapshot, leader: int) -> list[TopicPartition]:
-    return [
-        TopicPartition(topic.name, each.number)
+def led_partitions(snapshot: Snapshot, leader: int, topics: Container[str] | None = None) -> list[TopicPartition]:
+    """Returns the partitions that a broker leads, in all topics or only in `topics`."""
+    led = led_by_topic(snapshot, leader, topics)
+    return [TopicPartition(topic, each) for topic, numbers in led.items() for each in numbers]
+
+
+def led_by_topic(snapshot: Snapshot, leader: int, topics: Container[str] | None = None) -> dict[str, list[int]]:
+    return {
+        topic.name: numbers
         for topic in snapshot.topics
-        for each in topic.partitions
-        if each.leader == leader
-    ]
+        if (topics is None or topic.name in topics)
+        and (numbers := [each.number for each in topic.partitions if each.leader == leader])
+    }

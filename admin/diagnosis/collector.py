@@ -2,7 +2,7 @@
 
 The parts are independent: an error, an unsupported API or a timeout is recorded under the part's name, and the others
 continue. The brokers are independent in the same way (`broker_clients.py`), and unreachable brokers are skipped. The
-number of requests grows only with the number of brokers; work per partition, transaction or group is limited.
+number of round trips does not grow with the number of partitions; work per transaction or group is limited.
 """
 
 from __future__ import annotations
@@ -12,21 +12,23 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import partial
+from operator import attrgetter
 from typing import Final
 
 import msgspec
 
 from admin.backup_status import STATUS_KEYS
-from admin.balance.observe import largest_sizes
 from admin.dead_letters.topics import check_topic, topics_of_groups
 from admin.diagnosis.access_checker import AccessChecker, ask_access
 from admin.diagnosis.broker_clients import BrokerClients, led_partitions, reachable
 from admin.diagnosis.broker_reports import ask_progress, ask_statuses, read_statuses
+from admin.diagnosis.end_offsets import EndOffsetReader, StableTopics
 from admin.diagnosis.findings.addresses import has_wrong_advertised_address
 from admin.diagnosis.findings.node_settings import CHECKED_KEYS
 from admin.diagnosis.findings.tiering import is_store_missing_everywhere
 from admin.diagnosis.listeners import collect_listeners
 from admin.diagnosis.local_processes import descriptors_by_port
+from admin.diagnosis.log_dirs import collect_log_dirs
 from admin.diagnosis.node_pages import NodePage, is_local_host, node_page, own_page
 from admin.diagnosis.open_access import collect_open_access
 from admin.diagnosis.open_transactions import collect_open_transactions
@@ -36,7 +38,6 @@ from admin.diagnosis.snapshot import (
     Broker,
     Clock,
     Descriptors,
-    LogDir,
     Outcome,
     Partition,
     Probe,
@@ -55,15 +56,13 @@ from client.broker_hosts import read_inter_broker_host
 from client.client import Client
 from client.cluster import describe_brokers, describe_quorum, observers_of
 from client.configs import BROKER, DEFAULT, TOPIC, Resource, describe_configs
-from client.errors import ClientError, RefusedError, UnreachableError, UnsupportedApiError, check, name_of
+from client.errors import ClientError, RefusedError, UnreachableError, UnsupportedApiError, check
 from client.groups import SHARE
-from client.log_dirs import Directory, describe_log_dirs
-from client.offsets import MAX_TIMESTAMP, offsets_from, unusable_logs
+from client.offsets import MAX_TIMESTAMP, offsets_from
 from client.partial_reader import PartialReader
 from client.settings import Settings
 from client.tiered_storage import tiered_partitions_of
-from client.topics import describe_topics, find_hidden_topics
-from common.quantities import pluralize
+from client.topics import describe_topics
 from config.durability_keys import ACCEPTED_TOPICS, MIN_REPLICAS
 from config.single_node import CLUSTER_ID_KEY
 from protocol.errors import ErrorCode
@@ -73,7 +72,6 @@ from protocol.extensions.gateway_status import GATEWAY_ERROR_KEY
 from protocol.extensions.node_status import CONTROLLERS
 from protocol.extensions.tiering_status import STORE_ERROR_KEY
 from protocol.extensions.voter_conditions import is_certificate_expired, is_certificate_expiring, is_metadata_disk_full
-from protocol.ids import TopicPartition
 from protocol.internal_topics import COORDINATOR_TOPICS, INTERNAL_TOPICS, REMOTE_LOG_METADATA_TOPIC
 from protocol.messages.describe_quorum import DescribeQuorumResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
@@ -142,12 +140,16 @@ class SnapshotCollector:
 
     STEPS: Final = 21
 
-    def run(self, *, reads_rebalances: bool = True) -> Snapshot:
+    def run(self, *, reads_rebalances: bool = True, stable_topics: StableTopics | None = None) -> Snapshot:
         """Collects and returns the snapshot.
 
         If `reads_rebalances` is true, it also reads past rebalances from `__consumer_offsets`. That costs more than
         collecting everything else.
+
+        A caller that repeats the check should pass the same `stable_topics` each time, starting with an empty
+        dictionary. That saves lookups in topics that have not changed (`end_offsets.py`).
         """
+        self._ends = EndOffsetReader(self.snapshot, {} if stable_topics is None else stable_topics)
         with BrokerClients(self.snapshot, self._settings) as clients:
             if self._reach_cluster(clients):
                 self._ask_parts(clients, reads_rebalances)
@@ -173,6 +175,7 @@ class SnapshotCollector:
             return False
         snapshot.cluster_id = metadata.cluster_id
         snapshot.brokers, snapshot.topics = brokers_of(metadata), topics_of(metadata)
+        self._ends.topic_ids = {each.name or "": each.topic_id for each in metadata.topics}
         self._reach_brokers(clients, tried)
         if has_wrong_advertised_address(snapshot):
             collect_listeners(snapshot, answering[0], self._settings)
@@ -192,7 +195,7 @@ class SnapshotCollector:
             "features": lambda part: self._ask_features(clients, part),
             "broker settings": lambda part: clients.ask_each(part, self._ask_configs),
             "broker status": lambda part: self._ask_statuses(clients, part),
-            "log directories": lambda part: self._ask_log_dirs(clients, part),
+            "log directories": lambda part: collect_log_dirs(clients, snapshot, part),
             "logs": lambda part: self._ask_logs(clients, part),
             "tiered storage": lambda part: self._ask_tiering(clients, part),
             "quorum": lambda _: self._ask_quorum(clients),
@@ -202,7 +205,7 @@ class SnapshotCollector:
             "partitions without a leader": lambda _: clients.ask_any(self._ask_eligible_leaders),
             "clocks": lambda part: self._ask_clocks(clients, part),
             "access of applications": lambda part: self._begin_access_check(clients, part),
-            "transactions": lambda _: collect_open_transactions(clients, snapshot),
+            "transactions": lambda _: collect_open_transactions(clients, snapshot, self._ends),
             "groups": lambda _: collect_unstable_groups(clients, snapshot, reads_rebalances),
             "progress of groups": lambda part: self._ask_lags(clients, part),
             "dead letter topics": lambda _: self._check_dead_letter_topics(clients),
@@ -272,37 +275,9 @@ class SnapshotCollector:
         for broker in self.snapshot.brokers:
             self.snapshot.controllers = broker.read_status(CONTROLLERS) or self.snapshot.controllers
 
-    def _ask_log_dirs(self, clients: BrokerClients, part: str) -> None:
-        def ask(client: Client, broker: Broker) -> list[Directory]:
-            directories, failures = describe_log_dirs(client, [broker.id])
-            if failures:
-                raise failures[broker.id]
-            return directories
-
-        brokers = {broker.id: broker for broker in self.snapshot.brokers}
-        found = [each for of_broker in clients.ask_each(part, ask).values() for each in of_broker]
-        sizes = largest_sizes(found)
-        for topic in self.snapshot.topics:
-            for partition in topic.partitions:
-                partition.size_bytes = sizes.get(TopicPartition(topic.name, partition.number), 0)
-        for each in found:
-            brokers[each.broker].log_dirs.append(
-                LogDir(
-                    path=each.path,
-                    error=name_of(each.error) if each.error else "",
-                    total_bytes=-1 if each.total_bytes is None else each.total_bytes,
-                    usable_bytes=-1 if each.usable_bytes is None else each.usable_bytes,
-                    is_cordoned=each.is_cordoned,
-                )
-            )
-        unlisted = {each.topic for each in sizes} - {topic.name for topic in self.snapshot.topics}
-        if hidden := clients.ask_any(lambda client: find_hidden_topics(client, unlisted)):
-            self.snapshot.unknown[pluralize(len(hidden), "topic")] = "this user lacks the permission to describe"
-
     def _ask_logs(self, clients: BrokerClients, part: str) -> None:
         def ask(client: Client, broker: Broker) -> list[UnusableLog]:
-            led = led_partitions(self.snapshot, broker.id)
-            unusable = unusable_logs(client, broker.id, led) if led else ()
+            unusable = self._ends.find_unusable_logs(client, broker.id)
             return [UnusableLog(leader=broker.id, partition=str(each)) for each in unusable]
 
         self.snapshot.unusable_logs = [each for of_broker in clients.ask_each(part, ask).values() for each in of_broker]
@@ -393,8 +368,7 @@ class SnapshotCollector:
         The bound comes from the newest record timestamp in the internal topics, because coordinators take those
         timestamps from their own clocks.
         """
-        led = led_partitions(self.snapshot, broker.id)
-        wanted = dict.fromkeys([each for each in led if each.topic in COORDINATOR_TOPICS], MAX_TIMESTAMP)
+        wanted = dict.fromkeys(led_partitions(self.snapshot, broker.id, COORDINATOR_TOPICS), MAX_TIMESTAMP)
         if not wanted:
             return 0
         try:
@@ -498,7 +472,7 @@ def topics_of(response: MetadataResponse) -> list[Topic]:
                     replicas=each.replica_nodes,
                     isr=each.isr_nodes,
                 )
-                for each in sorted(topic.partitions, key=lambda each: each.partition_index)
+                for each in sorted(topic.partitions, key=attrgetter("partition_index"))
             ],
         )
         for topic in sorted(response.topics, key=lambda each: each.name or "")

@@ -263,7 +263,7 @@ class Broker(Struct):
             self.statuses[status.key] = msgspec.to_builtins(value, str_keys=True)
 
 
-class Partition(Struct):
+class Partition(Struct, gc=False):
     number: int
     leader: int | None
     replicas: list[int]

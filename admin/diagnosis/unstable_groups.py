@@ -100,7 +100,7 @@ def _watch_unstable(
 def _recent_rebalances(client: Client, leader: int, snapshot: Snapshot) -> dict[str, list[Rebalance]]:
     """Returns recent rebalances by group, read from the ends of a leader's `__consumer_offsets` partitions."""
     found: defaultdict[str, list[Rebalance]] = defaultdict(list)
-    partitions = [each for each in led_partitions(snapshot, leader) if each.topic == GROUP_METADATA_TOPIC]
+    partitions = led_partitions(snapshot, leader, [GROUP_METADATA_TOPIC])
     for rebalance in _read_rebalances(client, leader, partitions, RECORDS, BYTES_MAX) if partitions else ():
         if rebalance.timestamp_ms >= snapshot.taken_ms - RECENT_MS and not rebalance.is_harmless:
             found[rebalance.group].append(rebalance)

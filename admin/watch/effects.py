@@ -82,9 +82,10 @@ def _find_effect(snapshot: Snapshot, findings: Sequence[Finding], down: frozense
             unusable.add(broker.id)
 
     def is_writable(topic: Topic, partition: Partition) -> bool:
-        if partition.leader is None or partition.leader in unusable or down.intersection(partition.isr):
+        if partition.leader is None or partition.leader in unusable or (down and down.intersection(partition.isr)):
             return False
-        return len(partition.isr) >= min(topic.min_isr or 1, len(partition.replicas))
+        in_sync = len(partition.isr)
+        return in_sync >= (topic.min_isr or 1) or in_sync >= len(partition.replicas)
 
     writable = [is_writable(topic, each) for topic in snapshot.topics for each in topic.partitions]
     if not any(writable or [each.id not in unusable and not down for each in snapshot.brokers]):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections import defaultdict
 from collections.abc import Iterator
 from typing import Final
 
@@ -34,11 +35,10 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
     partitions = [each for topic in snapshot.topics for each in topic.partitions]
     if any(each.is_fenced or not each.log_dirs for each in snapshot.brokers):
         return  # A rebalance has to wait, and other findings say for what.
-    if not partitions or any(set(each.replicas) != set(each.isr) for each in partitions):
+    if not partitions or any(each.replicas != each.isr and set(each.replicas) != set(each.isr) for each in partitions):
         return
-    layout = _layout(snapshot)
-    loads = broker_loads(layout)
-    for broker, each in layout.brokers.items():
+    brokers, loads = _list_brokers(snapshot), _count_loads(snapshot)
+    for broker, each in brokers.items():
         if each.is_cordoned and not loads[broker].replicas:
             yield Finding(
                 kinds.BROKER_CORDONED,
@@ -49,9 +49,10 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
                     suggest_command(snapshot, "config", "unset", "broker", str(broker), "cordoned.log.dirs"),
                 ),
             )
-    usable = {broker: loads[broker] for broker, each in layout.brokers.items() if each.accepts_replicas}
+    usable = {broker: loads[broker] for broker, each in brokers.items() if each.accepts_replicas}
     # Racks or a large partition may allow nothing better, which only a plan shows.
     if usable and (before := _problems(usable)):
+        layout = _layout(snapshot)
         after = broker_loads(apply_moves(layout, plan_rebalance(layout)))
         remaining = _problems({broker: after[broker] for broker in usable})
         if solved := [text for key, (size, text) in before.items() if remaining.get(key, (0, ""))[0] < 0.9 * size]:
@@ -78,14 +79,34 @@ def _problems(loads: dict[int, Load]) -> dict[str, tuple[float, str]]:
     return found
 
 
-def _layout(snapshot: Snapshot) -> Layout:
-    """Builds the rebalance planner's input from a snapshot.
+def _count_loads(snapshot: Snapshot) -> dict[int, Load]:
+    """Returns the same as `broker_loads(_layout(snapshot))`, without the cost of building the layout."""
+    loads = defaultdict(Load, {each.id: Load() for each in snapshot.brokers})
+    leaders_return = _do_leaders_return(snapshot)
+    for topic in snapshot.topics:
+        for each in topic.partitions:
+            leader = each.replicas[0] if leaders_return else each.leader
+            for broker in each.replicas:
+                load = loads[broker]
+                load.replicas += 1
+                load.leaders += broker == leader
+                load.bytes += each.size_bytes
+    return loads
+
+
+def _do_leaders_return(snapshot: Snapshot) -> bool:
+    """Whether leadership returns to the preferred replicas by itself, for example after a restart."""
+    return all(each.configs.get("auto.leader.rebalance.enable") != "false" for each in snapshot.brokers)
+
+
+def _list_brokers(snapshot: Snapshot) -> dict[int, Broker]:
+    """Describes the brokers for the rebalance planner.
 
     Each broker is modelled as one log directory of unlimited size. Disk limits are ignored here, because `cluster
     rebalance` reports them itself.
     """
     hosts = list_hosts(snapshot)
-    brokers = {
+    return {
         each.id: Broker(
             each.rack,
             {"": LogDir(math.inf, all(one.is_cordoned or one.error for one in each.log_dirs))},
@@ -93,8 +114,11 @@ def _layout(snapshot: Snapshot) -> Layout:
         )
         for each in snapshot.brokers
     }
-    # After a restart, leaders return to their preferred replicas by themselves.
-    leaders_return = all(each.configs.get("auto.leader.rebalance.enable") != "false" for each in snapshot.brokers)
+
+
+def _layout(snapshot: Snapshot) -> Layout:
+    """Builds the rebalance planner's input from a snapshot."""
+    brokers, leaders_return = _list_brokers(snapshot), _do_leaders_return(snapshot)
     partitions = {
         TopicPartition(topic.name, each.number): Partition(
             each.replicas,

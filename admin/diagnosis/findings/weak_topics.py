@@ -106,7 +106,8 @@ def _find_few_replicas(snapshot: Snapshot, topic: Topic, defaults: _Defaults) ->
 
 
 def _find_weak_settings(snapshot: Snapshot, topic: Topic, defaults: _Defaults) -> Iterator[Finding]:
-    own = topic.durability
+    if not (own := topic.durability):
+        return
     replicas = _count_replicas(topic, defaults)
     risks = {}
     # A write never waits for more replicas than the partition has.

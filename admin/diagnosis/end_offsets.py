@@ -1,0 +1,90 @@
+"""Finds unusable logs and open transactions from the end offsets of all partitions, with as few lookups as possible.
+
+Each check asks the leaders for all high watermarks once. A storage error shows an unusable log. A last stable offset
+below the high watermark shows an open transaction.
+
+A repeated check asks for the last stable offsets only in topics that have changed. This cannot hide a transaction. A
+topic id, a leader epoch and a high watermark identify a partition's committed records, and a transaction that has ended
+never reopens. So if all three are the same as in the previous check, and no transaction was open then, none is open
+now. Retention, compaction and DeleteRecords only remove records. Truncation, an election and a restart change the
+leader epoch. If a broker is too old to report topic ids or leader epochs, all offsets are requested each time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final, TypeAlias
+
+from admin.diagnosis.broker_clients import led_by_topic
+from admin.diagnosis.snapshot import Snapshot
+from client.client import Client
+from client.offsets import READ_COMMITTED, EndOffset, EndOffsets, end_offsets_from, find_blocked, find_unusable
+from protocol.ids import ZERO_UUID, TopicPartition, Uuid
+
+PARTITIONS_PER_REQUEST: Final = 1000
+"""Barnabas has a fast path for requests up to this size. The requests are sent together, in one round trip."""
+
+StableTopics: TypeAlias = dict[tuple[int, Uuid], list[EndOffset]]
+"""By leader and topic id: the high watermarks of the topics in which a check has found no open transaction."""
+
+
+class EndOffsetReader:
+    """Reads the end offsets for one check. Different threads may use it for different brokers."""
+
+    def __init__(self, snapshot: Snapshot, stable: StableTopics) -> None:
+        """`stable` has the results of the previous check. They are replaced by the results of this one."""
+        self._snapshot = snapshot
+        self._stable_before, self._stable = dict(stable), stable
+        stable.clear()  # A broker that misses a check may come back with restored data.
+        self._high_watermarks: dict[int, EndOffsets] = {}
+        self.topic_ids: Mapping[str, Uuid] = {}
+
+    def find_unusable_logs(self, client: Client, leader: int) -> list[TopicPartition]:
+        return find_unusable(self._read_high_watermarks(client, leader))
+
+    def find_blocked_partitions(self, client: Client, leader: int) -> list[TopicPartition]:
+        """Returns the partitions of a leader in which a transaction is open."""
+        changed: EndOffsets = {}
+        for topic, ends in self._read_high_watermarks(client, leader).items():
+            key = leader, self.topic_ids.get(topic, ZERO_UUID)
+            if self._stable_before.get(key) == ends:
+                self._stable[key] = ends
+            else:
+                changed[topic] = ends
+        wanted = {topic: [each.partition_index for each in ends] for topic, ends in changed.items()}
+        stable = _read_in_portions(client, leader, wanted, READ_COMMITTED)
+        for topic, ends in changed.items():
+            topic_id = self.topic_ids.get(topic, ZERO_UUID)
+            is_identified = topic_id != ZERO_UUID and all(each.leader_epoch >= 0 for each in ends)
+            if is_identified and stable.get(topic) == ends:
+                self._stable[leader, topic_id] = ends
+        return find_blocked(changed, stable)
+
+    def _read_high_watermarks(self, client: Client, leader: int) -> EndOffsets:
+        if leader not in self._high_watermarks:
+            self._high_watermarks[leader] = _read_in_portions(client, leader, led_by_topic(self._snapshot, leader))
+        return self._high_watermarks[leader]
+
+
+def _read_in_portions(
+    client: Client, leader: int, wanted: Mapping[str, Sequence[int]], isolation: int = 0
+) -> EndOffsets:
+    found: EndOffsets = {}
+    for portion in client.map(lambda some: end_offsets_from(client, leader, some, isolation), _split(wanted)):
+        for topic, ends in portion.items():
+            found.setdefault(topic, []).extend(ends)
+    return found
+
+
+def _split(wanted: Mapping[str, Sequence[int]]) -> Iterator[dict[str, Sequence[int]]]:
+    portion: dict[str, Sequence[int]] = {}
+    room = PARTITIONS_PER_REQUEST
+    for topic, numbers in wanted.items():
+        while numbers:
+            portion[topic], numbers = numbers[:room], numbers[room:]
+            room -= len(portion[topic])
+            if not room:
+                yield portion
+                portion, room = {}, PARTITIONS_PER_REQUEST
+    if portion:
+        yield portion
