@@ -1,5 +1,5 @@
 """The limits on the size and complexity of schemas and values, for Avro, JSON Schema and Protobuf, and helpers that
-enforce them. docs/develop/schemas.md lists the limits for users.
+enforce them. docs/reference/schemas.md lists the main limits for users.
 """
 
 from __future__ import annotations

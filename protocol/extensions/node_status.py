@@ -1,6 +1,6 @@
 """The table of a node's statuses: the private keys of DescribeConfigs for a broker.
 
-The handler (`broker/api/handlers/node_status.py`), the collector of `doctor` and docs/reference/extensions.md read this
+The handler (`broker/api/handlers/node_status.py`), the collector of `doctor` and this package's README.md read this
 table. `broker/node/status_sources.py` says where each value comes from. A status of type `str` is sent unchanged, and
 any other type as JSON.
 """
