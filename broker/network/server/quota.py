@@ -11,7 +11,7 @@ queued, so that disconnects are noticed and no listener blocks another.
 from __future__ import annotations
 
 import math
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping
 from types import MappingProxyType
 from typing import Final, Generic, NamedTuple, Protocol, TypeVar
@@ -68,7 +68,7 @@ class ConnectionQuota(Generic[G]):
         self._by_ip: Counter[str] = Counter()
         """The connections per host, including waiting ones."""
         self._by_listener: Counter[str] = Counter()
-        self._paces: dict[str, RateLimiter] = {}
+        self._paces: defaultdict[str, RateLimiter] = defaultdict(RateLimiter)
         self._waiting: dict[str, dict[G, int]] = {}
         """The waiting connections by listener, each with its arrival number."""
         self._arrivals = 0
@@ -150,11 +150,7 @@ class ConnectionQuota(Generic[G]):
         rates = {listener_name: self.limits.of_listeners.get(listener_name, _UNLIMITED).max_creation_rate}
         if listener_name != self.limits.protected_listener:
             rates[""] = self.limits.max_creation_rate
-        delays = [
-            self._paces.setdefault(name, RateLimiter()).delay_s(rate, now_s)
-            for name, rate in rates.items()
-            if rate >= 0
-        ]
+        delays = [self._paces[name].delay_s(rate, now_s) for name, rate in rates.items() if rate >= 0]
         return max(delays, default=0.0)
 
     @property
