@@ -5,6 +5,7 @@ The hash selects the partition of an internal topic, and determines the order of
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import lru_cache
 from operator import mul
 from typing import Final
@@ -16,7 +17,8 @@ SHARE_STATE_TOPIC: Final = "__share_group_state"
 _INT32_MIN: Final = -(2**31)
 _POWERS_OF_31: Final = tuple(pow(31, exponent, 2**32) for exponent in range(320))
 _FIBONACCI: Final = 0x9E3779B97F4A7C15
-_CACHED_LENGTH_MAX: Final = 256
+CACHED_IDS_MAX: Final = 2048
+CACHED_LENGTH_MAX: Final = 256
 
 
 def java_string_hash(text: str) -> int:
@@ -31,8 +33,26 @@ def java_string_hash(text: str) -> int:
     return value - 2**32 if value >= 2**31 else value
 
 
-_cached_hash: Final = lru_cache(maxsize=2048)(java_string_hash)
-"""`java_string_hash` with a cache, because every request to a coordinator needs the hash of its id."""
+class _PartitionCache(dict[str, int]):
+    """The partitions of recently used ids. Every request to a coordinator needs one, and a hit runs no Python code."""
+
+    def __init__(self, partitions: int) -> None:
+        self._partitions = partitions
+
+    def __missing__(self, key: str) -> int:
+        value = java_string_hash(key)
+        partition = 0 if value == _INT32_MIN else abs(value) % self._partitions
+        if len(key) <= CACHED_LENGTH_MAX:
+            if len(self) >= CACHED_IDS_MAX:
+                self.clear()
+            self[key] = partition
+        return partition
+
+
+@lru_cache(maxsize=4)
+def partitioner(partitions: int) -> Callable[[str], int]:
+    """Returns `partition_for` for a topic with this many partitions."""
+    return _PartitionCache(partitions).__getitem__
 
 
 def partition_for(key: str, partitions: int) -> int:
@@ -40,8 +60,7 @@ def partition_for(key: str, partitions: int) -> int:
 
     As in Kafka, this uses the absolute value of the hash, not its low 31 bits.
     """
-    value = _cached_hash(key) if len(key) <= _CACHED_LENGTH_MAX else java_string_hash(key)
-    return 0 if value == _INT32_MIN else abs(value) % partitions
+    return partitioner(partitions)(key)
 
 
 def table_position(key: str) -> int:

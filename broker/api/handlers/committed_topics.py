@@ -12,7 +12,7 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from broker.api.handlers.context import RequestContext
-from broker.metadata.image import TopicImage, TopicsImage
+from broker.metadata.image import TopicsImage
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.ids import Uuid
@@ -33,6 +33,7 @@ def split_committable(
     """Splits the topics of an offset commit into accepted and rejected ones.
 
     Returns the accepted topics, with both name and id filled in, and the rejected topics, each with its error code.
+    This modifies `topics`, because copying them is slow.
     """
     image = context.node.metadata.image.topics
     hidden: Container[str] = ()
@@ -42,30 +43,30 @@ def split_committable(
     refused: list[tuple[Topic, ErrorCode]] = []
     for topic in topics:
         known = image.by_id.get(topic.topic_id) if by_id else image.by_name.get(topic.name)
-        name = topic.name if known is None else known.name
-        if name in hidden:
+        if hidden and (topic.name if known is None else known.name) in hidden:
             refused.append((topic, ErrorCode.TOPIC_AUTHORIZATION_FAILED))
-        elif known is None:
+            continue
+        if known is None:
             refused.append((topic, ErrorCode.UNKNOWN_TOPIC_ID if by_id else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
-        elif _has_all(known, topic):
-            if topic.partitions:
-                accepted.append(replace(topic, name=name, topic_id=known.id))
+            continue
+        topic.name, topic.topic_id, existing = known.name, known.id, known.partitions
+        for each in topic.partitions:
+            if each.partition_index not in existing:
+                there, missing = _split_partitions(topic, existing)
+                refused.append((missing, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
+                break
         else:
-            resolved = replace(topic, name=name, topic_id=known.id)
-            there = [each for each in topic.partitions if each.partition_index in known.partitions]
-            if there:
-                accepted.append(replace(resolved, partitions=there))
-            missing = [each for each in topic.partitions if each.partition_index not in known.partitions]
-            refused.append((replace(resolved, partitions=missing), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
+            there = topic
+        if there.partitions:
+            accepted.append(there)
     return accepted, refused
 
 
-def _has_all(known: TopicImage, topic: Topic) -> bool:
-    existing = known.partitions
-    for each in topic.partitions:  # noqa: SIM110 - `all` takes twice as long
-        if each.partition_index not in existing:
-            return False
-    return True
+def _split_partitions(topic: Topic, existing: Container[int]) -> tuple[Topic, Topic]:
+    """Returns a copy of the topic with the partitions that exist, and one with the others."""
+    there = [each for each in topic.partitions if each.partition_index in existing]
+    missing = [each for each in topic.partitions if each.partition_index not in existing]
+    return replace(topic, partitions=there), replace(topic, partitions=missing)
 
 
 def _names(topics: Sequence[Topic], image: TopicsImage, *, by_id: bool) -> list[str]:

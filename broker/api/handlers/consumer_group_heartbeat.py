@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import partial
 
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.api.handlers.group_requests import client_of, note_rejected_member, with_offsets_topic
 from broker.coordinator.groups.group import GroupType
-from broker.coordinator.runtime.results import ResultOrFuture
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode
-from protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse
+from protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 
 
 def handle(request: ConsumerGroupHeartbeatRequest, context: RequestContext) -> HandlerResult:
@@ -22,13 +22,9 @@ def handle(request: ConsumerGroupHeartbeatRequest, context: RequestContext) -> H
         context.require(Operation.READ, ResourceType.GROUP, request.group_id)
         if context.refused(Operation.DESCRIBE, ResourceType.TOPIC, request.subscribed_topic_names or (), str):
             raise ApiError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
-    return with_offsets_topic(context, lambda: _heartbeat(request, context))
 
-
-def _heartbeat(
-    request: ConsumerGroupHeartbeatRequest, context: RequestContext
-) -> ResultOrFuture[ConsumerGroupHeartbeatResponse]:
     def hidden(topics: Iterable[str]) -> frozenset[str]:
         return context.refused(Operation.DESCRIBE, ResourceType.TOPIC, topics, str, log=False)
 
-    return context.node.groups.consumer.heartbeat(client_of(context), request, hidden)
+    heartbeat = partial(context.node.groups.consumer.heartbeat, client_of(context), request, hidden)
+    return with_offsets_topic(context, heartbeat)

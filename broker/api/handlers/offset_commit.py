@@ -14,14 +14,28 @@ from broker.api.handlers.group_requests import client_of
 from broker.coordinator.groups.errors import commit_error
 from broker.coordinator.groups.offset_requests import TOPIC_ID_VERSION
 from broker.coordinator.runtime.results import ResultOrFuture, map_result
+from protocol.errors import ErrorCode
 from protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
+
+RequestTopic = OffsetCommitRequest.OffsetCommitRequestTopic
 
 
 def handle(request: OffsetCommitRequest, context: RequestContext) -> ResultOrFuture[OffsetCommitResponse]:
     accepted, others = split_committable(request.topics, context, by_id=context.api_version >= TOPIC_ID_VERSION)
     if not others and (len(accepted) == 1 or len({topic.name for topic in accepted}) == len(accepted) > 0):
         # There are no results to merge.
-        return context.node.groups.commit_offsets(client_of(context), replace(request, topics=accepted))
+        if len(accepted) < len(request.topics):
+            request = replace(request, topics=accepted)
+        return context.node.groups.commit_offsets(client_of(context), request)
+    return _commit_and_merge(request, context, accepted, others)
+
+
+def _commit_and_merge(
+    request: OffsetCommitRequest,
+    context: RequestContext,
+    accepted: list[RequestTopic],
+    others: list[tuple[RequestTopic, ErrorCode]],
+) -> ResultOrFuture[OffsetCommitResponse]:
     refused = [
         result for topic, error in others for result in commit_error(OffsetCommitRequest(topics=[topic]), error).topics
     ]

@@ -223,7 +223,10 @@ class GroupShard:
 
         A missing group is created as a classic group.
         """
-        if group_id in self.classic.groups or self.groups.get(group_id) is None:
+        classic = self.classic.groups.get(group_id)
+        if classic is not None:
+            classic.is_replayed = True
+        elif self.groups.get(group_id) is None:
             self.classic.replay_simple(group_id)
 
     def replay_end_transaction(self, producer_id: int, is_commit: bool) -> set[str]:

@@ -10,7 +10,9 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, TypeVar, cast
+from typing import TYPE_CHECKING, Final, Protocol, TypeVar, cast
+
+import msgspec
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup
 from broker.coordinator.groups.classic.members import CONSUMER_PROTOCOL_TYPE
@@ -26,9 +28,6 @@ from protocol.messages.join_group import JoinGroupRequest
 
 if TYPE_CHECKING:
     from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
-    from broker.coordinator.groups.group_shard import GroupShard
-    from broker.coordinator.runtime.shard import CoordinatorResult
-    from broker.coordinator.runtime.shard_context import Operation
 
 logger = logging.getLogger(__name__)
 
@@ -67,7 +66,7 @@ class _MemberRequest(Protocol):
     group_instance_id: str | None
 
 
-class Applicant(NamedTuple):
+class Applicant(msgspec.Struct, frozen=True, gc=False):
     """The sender of a request to a group, with the settings for which it may be rejected."""
 
     client: ClientInfo | None
@@ -117,21 +116,6 @@ class MemberRefusals:
         if error == ErrorCode.FENCED_INSTANCE_ID:
             self.on_error(Applicant(None, request.group_id, instance_id=request.group_instance_id), ApiError(error))
         return error
-
-    def watch_heartbeat(self, applicant: Applicant, heartbeat: Operation[GroupShard, T]) -> Operation[GroupShard, T]:
-        """Wraps the heartbeat operation of a consumer, share or streams member, to record whether it is rejected."""
-
-        def watched(shard: GroupShard, now_ms: int) -> CoordinatorResult[T]:
-            try:
-                result = heartbeat(shard, now_ms)
-            except ApiError as error:
-                self.on_error(applicant, error)
-                raise
-            if applicant.is_new:
-                self.on_admitted(applicant)
-            return result
-
-        return watched
 
     def on_admitted(self, applicant: Applicant) -> None:
         """Forgets the recorded rejections of members with the same settings as `applicant`, which has just been

@@ -270,7 +270,9 @@ class StaleCommits:
         offset 0.
         """
         deleted = self._topics.image.deleted_epochs
-        for topic in request.topics if deleted else ():
+        if not deleted:
+            return
+        for topic in request.topics:
             for each in topic.partitions if topic.name in deleted else ():
                 if each.committed_leader_epoch == 0:
                     each.committed_leader_epoch = NO_EPOCH

@@ -39,17 +39,17 @@ class DeferredReplyQueue:
     """
 
     def __init__(self) -> None:
-        self._by_offset: list[_DeferredReply] = []
+        self.by_offset: list[_DeferredReply] = []
         self._by_deadline: deque[_DeferredReply] = deque()
         self._sequence = 0
 
     def __len__(self) -> int:
-        return len(self._by_offset)
+        return len(self.by_offset)
 
     def add(self, offset: int, deadline_s: float, complete: Complete) -> None:
         self._sequence += 1
         entry = _DeferredReply(offset, self._sequence, deadline_s, complete)
-        heapq.heappush(self._by_offset, entry)
+        heapq.heappush(self.by_offset, entry)
         self._by_deadline.append(entry)
 
     @property
@@ -59,8 +59,8 @@ class DeferredReplyQueue:
         return self._by_deadline[0].deadline_s if self._by_deadline else None
 
     def complete_below(self, high_watermark: int) -> None:
-        while self._by_offset and self._by_offset[0].offset < high_watermark:
-            _finish(heapq.heappop(self._by_offset), ErrorCode.NONE)
+        while self.by_offset and self.by_offset[0].offset < high_watermark:
+            _finish(heapq.heappop(self.by_offset), ErrorCode.NONE)
 
     def expire(self, now_s: float) -> int:
         """Fails replies that have waited long enough with REQUEST_TIMED_OUT, and returns their number."""
@@ -70,13 +70,13 @@ class DeferredReplyQueue:
             count += 1
         if count:
             # Failed replies must not pile up while the high watermark stands still.
-            self._by_offset = [entry for entry in self._by_offset if entry.complete is not None]
-            heapq.heapify(self._by_offset)
+            self.by_offset = [entry for entry in self.by_offset if entry.complete is not None]
+            heapq.heapify(self.by_offset)
         return count
 
     def fail_all(self, error: ErrorCode) -> None:
-        entries = sorted(self._by_offset)
-        self._by_offset.clear()
+        entries = sorted(self.by_offset)
+        self.by_offset.clear()
         self._by_deadline.clear()
         for entry in entries:
             _finish(entry, error)
@@ -140,7 +140,8 @@ class CommitTracker:
                 self._last_offsets = {
                     entity: offset for entity, offset in self._last_offsets.items() if offset >= high_watermark
                 }
-        self._replies.complete_below(self.high_watermark)
+        if self._replies.by_offset:
+            self._replies.complete_below(self.high_watermark)
 
     def fail_all(self, error: ErrorCode) -> None:
         self._replies.fail_all(error)

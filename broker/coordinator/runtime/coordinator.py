@@ -11,6 +11,8 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 from typing import Any, Final, Generic, TypeVar
 
+import msgspec
+
 from broker.coordinator.runtime.partition_writer import PartitionWriter
 from broker.coordinator.runtime.results import ResultOrFuture, resolve, result_or_future
 from broker.coordinator.runtime.runtime_context import RuntimeContext, RuntimeCounters, RuntimeSettings
@@ -25,7 +27,7 @@ from broker.coordinator.runtime.shard_context import Completion, Operation, Shar
 from broker.coordinator.runtime.timers import AlarmClock
 from broker.environment.deferred import Deferred
 from broker.environment.environment import Clock
-from protocol.coordinator.partitioning import partition_for
+from protocol.coordinator.partitioning import partitioner
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 
@@ -58,7 +60,7 @@ class CoordinatorRuntime(Generic[S]):
     ) -> None:
         self._topic = topic
         self._shared = RuntimeContext(settings, make_shard, writer, alarms, clock)
-        self._contexts: dict[int, ShardContext[S]] = {}
+        self.contexts: dict[int, ShardContext[S]] = {}
 
     @property
     def counters(self) -> RuntimeCounters:
@@ -69,10 +71,10 @@ class CoordinatorRuntime(Generic[S]):
 
         If the node was already the leader, only the shard's leader epoch changes.
         """
-        context = self._contexts.get(partition)
+        context = self.contexts.get(partition)
         if context is None:
             topic_partition = TopicPartition(self._topic, partition)
-            self._contexts[partition] = ShardContext(topic_partition, leader_epoch, self._shared)
+            self.contexts[partition] = ShardContext(topic_partition, leader_epoch, self._shared)
         elif context.leader_epoch < leader_epoch:
             context.renew(leader_epoch)
 
@@ -81,38 +83,38 @@ class CoordinatorRuntime(Generic[S]):
 
         `leader_epoch` is None if the partition was deleted or its directory has failed.
         """
-        context = self._contexts.get(partition)
+        context = self.contexts.get(partition)
         if context is None or (leader_epoch is not None and leader_epoch <= context.leader_epoch):
             return
-        del self._contexts[partition]
+        del self.contexts[partition]
         context.close()
         logger.debug("%s coordinator of %s-%d has ended", self._shared.settings.name, self._topic, partition)
 
     def close(self) -> None:
-        for partition in list(self._contexts):
+        for partition in list(self.contexts):
             self.resign(partition, None)
 
     def partitions(self) -> list[int]:
         """Returns the partitions whose shards are on this node, in any state."""
-        return list(self._contexts)
+        return list(self.contexts)
 
     def state(self, partition: int) -> ShardState | None:
-        context = self._contexts.get(partition)
+        context = self.contexts.get(partition)
         return None if context is None else context.state
 
     def leader_epoch(self, partition: int) -> int | None:
         """Returns the epoch in which this node leads the partition, or None if it does not."""
-        context = self._contexts.get(partition)
+        context = self.contexts.get(partition)
         return None if context is None else context.leader_epoch
 
     def active_shard(self, partition: int) -> S | None:
         """Returns the shard of a partition if it is loaded. The caller must not change it."""
-        context = self._contexts.get(partition)
+        context = self.contexts.get(partition)
         return None if context is None else context.shard
 
     def active_shards(self) -> list[S]:
         """Returns the loaded shards, for example for metrics. The caller must not change them."""
-        return [context.shard for context in self._contexts.values() if context.shard is not None]
+        return [context.shard for context in self.contexts.values() if context.shard is not None]
 
     def perform(
         self,
@@ -130,7 +132,7 @@ class CoordinatorRuntime(Generic[S]):
         timeout, and the records may then still be committed later. `complete` must not start another operation before
         it returns.
         """
-        context = self._contexts.get(partition)
+        context = self.contexts.get(partition)
         if context is None:
             complete(ErrorCode.NOT_COORDINATOR, None)
         else:
@@ -139,7 +141,7 @@ class CoordinatorRuntime(Generic[S]):
     def complete_transaction(self, partition: int, marker: TransactionMarker, complete: Completion[None]) -> None:
         """Ends a transaction in the partition's log and in its shard. `complete` is called as by `perform`. The log may
         refuse the marker with INVALID_PRODUCER_EPOCH or TRANSACTION_COORDINATOR_FENCED."""
-        context = self._contexts.get(partition)
+        context = self.contexts.get(partition)
         if context is None:
             complete(ErrorCode.NOT_COORDINATOR, None)
         else:
@@ -147,8 +149,26 @@ class CoordinatorRuntime(Generic[S]):
 
     def for_each_shard(self, action: Callable[[S], None]) -> None:
         """Calls `action` for every shard on this node, at once or as soon as the shard is loaded."""
-        for context in list(self._contexts.values()):
+        for context in list(self.contexts.values()):
             context.when_active(action)
+
+
+class _Reply(msgspec.Struct, eq=False):
+    """Receives the result of an operation, which may complete at once or later."""
+
+    failed: Callable[[ErrorCode], Any]
+    error_for_client: Callable[[ErrorCode], ErrorCode]
+    is_pending: bool = True
+    result: Any = None
+    """The result, if the operation has completed at once, or else the future that waits for it."""
+
+    def complete(self, error: ErrorCode, reply: Any) -> None:
+        if error:
+            reply = self.failed(self.error_for_client(error))
+        if self.result is None:
+            self.result, self.is_pending = reply, False
+        elif not self.result.done():
+            self.result.set_result(reply)
 
 
 class Coordinator(Generic[S]):
@@ -162,6 +182,7 @@ class Coordinator(Generic[S]):
         clock: Clock,
     ) -> None:
         self._partitions: int | None = None
+        self.is_active = False
         self.runtime: CoordinatorRuntime[S] = CoordinatorRuntime(topic, settings, make_shard, writer, alarms, clock)
 
     # ---- lifecycle
@@ -172,10 +193,10 @@ class Coordinator(Generic[S]):
         `partitions` is the partition count of the internal topic, or the configured count if the topic does not exist
         yet.
         """
-        self._partitions = partitions
+        self._partitions, self.is_active = partitions, True
 
     def shutdown(self) -> None:
-        self._partitions = None
+        self._partitions, self.is_active = None, False
         self.runtime.close()
 
     def on_election(self, partition: int, leader_epoch: int) -> None:
@@ -191,14 +212,10 @@ class Coordinator(Generic[S]):
 
     # ---- state
 
-    @property
-    def is_active(self) -> bool:
-        return self._partitions is not None
-
     def partition_for(self, entity: str) -> int:
         """Returns the partition of the internal topic that a group id or transactional id hashes to."""
         assert self._partitions is not None
-        return partition_for(entity, self._partitions)
+        return partitioner(self._partitions)(entity)
 
     @property
     def runtime_counters(self) -> RuntimeCounters:
@@ -218,21 +235,16 @@ class Coordinator(Generic[S]):
         error_for_client: Callable[[ErrorCode], ErrorCode],
         transaction: TransactionContext | None = None,
     ) -> ResultOrFuture[T]:
-        results: list[T] = []
-        future: asyncio.Future[T] | None = None
-
-        def complete(error: ErrorCode, reply: Any) -> None:
-            result: T = failed(error_for_client(error)) if error else reply
-            if future is None:
-                results.append(result)
-            elif not future.done():
-                future.set_result(result)
-
-        self.runtime.perform(partition, name, operation, complete, transaction)
-        if results:
-            return results[0]
-        future = asyncio.get_running_loop().create_future()
-        return future
+        """Runs an operation like `CoordinatorRuntime.perform`, and returns its reply, or `failed` of its error."""
+        context = self.runtime.contexts.get(partition)
+        if context is None:
+            return failed(error_for_client(ErrorCode.NOT_COORDINATOR))
+        reply = _Reply(failed, error_for_client)
+        context.perform(name, operation, reply.complete, transaction)
+        if reply.is_pending:
+            reply.result = asyncio.get_running_loop().create_future()
+        result: ResultOrFuture[T] = reply.result
+        return result
 
     async def _list_from_shards(
         self,

@@ -81,7 +81,7 @@ class TransactionContext(NamedTuple):
     guard: VerificationGuard | None = None
 
 
-class TransactionMarker(NamedTuple):
+class TransactionMarker(msgspec.Struct, frozen=True):
     """The end of a producer's transaction, as its coordinator has decided it."""
 
     producer_id: int

@@ -102,6 +102,8 @@ class AddPartitionsToTxnManager:
         """Asks the transaction's coordinator to verify or add partitions, and returns their errors for the producer."""
 
         def for_producer(errors: Errors) -> Errors:
+            if not any(errors.values()):
+                return {}
             failed = {each: _error_for_producer(code, operation) for each, code in errors.items() if code}
             self.failures += len(failed)
             return failed

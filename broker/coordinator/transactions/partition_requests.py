@@ -85,8 +85,8 @@ class PartitionRequests:
             problems |= {each: ErrorCode.TOPIC_AUTHORIZATION_FAILED for each in partitions if each.topic in refused}
             if problems:
                 return {each: problems.get(each, ErrorCode.OPERATION_NOT_ATTEMPTED) for each in partitions}
-        transactional_id, producer_id, epoch = transaction
-        producer, requested = ProducerIdAndEpoch(producer_id, epoch), frozenset(partitions)
+        transactional_id, requested = transaction.transactional_id, frozenset(partitions)
+        producer = ProducerIdAndEpoch(transaction.producer_id, transaction.producer_epoch)
         if verify_only:
             return map_result(
                 self._coordinator.verify_partitions(transactional_id, producer, requested),

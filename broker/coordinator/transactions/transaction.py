@@ -18,6 +18,7 @@ from enum import IntEnum
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from protocol.extensions.transaction_calls import Commit
 from protocol.ids import TopicPartition
@@ -134,9 +135,10 @@ def new_transaction(transactional_id: str, producer_id: int, timeout_ms: int, no
 def with_new_epoch(transaction: Transaction, epoch: int, last_epoch: int, timeout_ms: int, now_ms: int) -> Transaction:
     """Returns the state after InitProducerId: in the next epoch, or in the same one if the response was lost."""
     assert transaction.state.is_at_rest and epoch in (transaction.epoch, transaction.epoch + 1) and epoch < EPOCH_MAX
-    return _with_changes(
+    return replace(
         transaction,
-        now_ms,
+        previous_producer_id=transaction.producer_id,
+        last_update_ms=now_ms,
         state=TransactionState.EMPTY,
         epoch=epoch,
         last_epoch=last_epoch,
@@ -151,9 +153,10 @@ def with_new_producer_id(
 ) -> Transaction:
     """Returns the state after InitProducerId with a new producer id, because the old one has run out of epochs."""
     assert transaction.state.is_at_rest and producer_id != transaction.producer_id
-    return _with_changes(
+    return replace(
         transaction,
-        now_ms,
+        previous_producer_id=transaction.producer_id,
+        last_update_ms=now_ms,
         state=TransactionState.EMPTY,
         producer_id=producer_id,
         epoch=0,
@@ -168,9 +171,10 @@ def with_partitions(
     transaction: Transaction, partitions: frozenset[TopicPartition], client_version: int, now_ms: int
 ) -> Transaction:
     assert not transaction.state.is_prepared
-    return _with_changes(
+    return replace(
         transaction,
-        now_ms,
+        previous_producer_id=transaction.producer_id,
+        last_update_ms=now_ms,
         state=TransactionState.ONGOING,
         partitions=transaction.partitions | partitions,
         start_ms=now_ms if transaction.state.is_at_rest else transaction.start_ms,
@@ -192,9 +196,10 @@ def prepare_end(
     if client_version >= EPOCH_BUMP_VERSION:
         last_epoch = epoch
         epoch = min(epoch + 1, EPOCH_MAX)
-    return _with_changes(
+    return replace(
         transaction,
-        now_ms,
+        previous_producer_id=transaction.producer_id,
+        last_update_ms=now_ms,
         state=state,
         epoch=epoch,
         last_epoch=last_epoch,
@@ -210,7 +215,7 @@ def fence_producer(transaction: Transaction) -> Transaction:
     This is for transaction versions before 2, in which an abort does not bump the epoch by itself.
     """
     epoch = min(transaction.epoch + 1, EPOCH_MAX)
-    return msgspec.structs.replace(transaction, epoch=epoch, last_epoch=NO_PRODUCER_EPOCH)
+    return replace(transaction, epoch=epoch, last_epoch=NO_PRODUCER_EPOCH)
 
 
 def complete_end(transaction: Transaction, now_ms: int) -> Transaction:
@@ -221,9 +226,10 @@ def complete_end(transaction: Transaction, now_ms: int) -> Transaction:
     assert transaction.state.is_prepared
     is_commit = transaction.state is TransactionState.PREPARE_COMMIT
     producer_id, epoch = identity_when_complete(transaction)
-    return _with_changes(
+    return replace(
         transaction,
-        now_ms,
+        previous_producer_id=transaction.producer_id,
+        last_update_ms=now_ms,
         state=TransactionState.COMPLETE_COMMIT if is_commit else TransactionState.COMPLETE_ABORT,
         producer_id=producer_id,
         epoch=epoch,
@@ -240,9 +246,3 @@ def identity_when_complete(transaction: Transaction) -> tuple[int, int]:
     if transaction.client_version >= EPOCH_BUMP_VERSION and transaction.next_producer_id != NO_PRODUCER_ID:
         return transaction.next_producer_id, 0
     return transaction.producer_id, transaction.epoch
-
-
-def _with_changes(transaction: Transaction, now_ms: int, **changes: object) -> Transaction:
-    return msgspec.structs.replace(
-        transaction, previous_producer_id=transaction.producer_id, last_update_ms=now_ms, **changes
-    )

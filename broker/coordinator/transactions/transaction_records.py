@@ -10,6 +10,8 @@ from __future__ import annotations
 
 from typing import Final
 
+import msgspec
+
 from broker.coordinator.transactions.transaction import (
     Transaction,
     TransactionState,
@@ -17,19 +19,15 @@ from broker.coordinator.transactions.transaction import (
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.coordinator.transaction import TransactionLogKey, TransactionLogValue
 from protocol.errors import DecodeError
-from protocol.extensions.tags import Tag, decode_tag, encode_tag
+from protocol.extensions.tags import Tag, decode_tag
 from protocol.extensions.transaction_calls import Commit
 from protocol.ids import TopicPartition, by_topic
 
 FLEXIBLE_VALUE_TRANSACTION_VERSION: Final = 1
-
-
-def value_version(transaction_version: int) -> int:
-    return 1 if transaction_version >= FLEXIBLE_VALUE_TRANSACTION_VERSION else 0
+_LAST_COMMIT: Final = int(Tag.LAST_COMMIT)
 
 
 def record_of(transaction: Transaction, transaction_version: int) -> CoordinatorRecord:
-    version = value_version(transaction_version)
     value = TransactionLogValue(
         producer_id=transaction.producer_id,
         producer_epoch=transaction.epoch,
@@ -39,14 +37,17 @@ def record_of(transaction: Transaction, transaction_version: int) -> Coordinator
         transaction_last_update_timestamp_ms=transaction.last_update_ms,
         transaction_start_timestamp_ms=transaction.start_ms,
     )
-    if version >= 1:
-        value.previous_producer_id = transaction.previous_producer_id
-        value.next_producer_id = transaction.next_producer_id
-        value.client_transaction_version = transaction.client_version
-        value.last_producer_epoch = transaction.last_epoch
-        if transaction.last_commit is not None:
-            encode_tag(value, Tag.LAST_COMMIT, transaction.last_commit)
-    return CoordinatorRecord(TransactionLogKey(transactional_id=transaction.transactional_id), value, version)
+    key = TransactionLogKey(transaction.transactional_id)
+    if transaction_version < FLEXIBLE_VALUE_TRANSACTION_VERSION:
+        return CoordinatorRecord(key, value, 0)
+    value.previous_producer_id = transaction.previous_producer_id
+    value.next_producer_id = transaction.next_producer_id
+    value.client_transaction_version = transaction.client_version
+    value.last_producer_epoch = transaction.last_epoch
+    if transaction.last_commit is not None:
+        # `encode_tag` would make four calls, in each of a transaction's three records.
+        value.unknown_tagged_fields = {_LAST_COMMIT: msgspec.msgpack.encode(transaction.last_commit)}
+    return CoordinatorRecord(key, value, 1)
 
 
 def tombstone(transactional_id: str) -> CoordinatorRecord:

@@ -90,7 +90,7 @@ class TransactionCounters:
             self.aborted += 1
 
 
-class ProducerReply(NamedTuple):
+class ProducerReply(msgspec.Struct, frozen=True):
     """The response to InitProducerId and EndTxn."""
 
     error: ErrorCode
@@ -108,6 +108,8 @@ class CheckedCommit(NamedTuple):
     starts: Sequence[OpenTransaction]
 
 
+_NOT_ANNOUNCED: Final[tuple[object, Any]] = (None, None)
+_ONGOING: Final = TransactionState.ONGOING
 _BUSY: Final = ErrorCode.CONCURRENT_TRANSACTIONS
 _NOT_FATAL: Final = frozenset({ErrorCode.NONE, _BUSY, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS})
 
@@ -165,24 +167,21 @@ class TransactionShard:
         return transactional_id
 
     def replay(self, offset: int, timestamp_ms: int, producer_id: int, record: CoordinatorRecord) -> None:
-        key, value = record.key, record.value
-        assert isinstance(key, TransactionLogKey)
-        transactional_id = key.transactional_id
+        key: Any = record.key
+        transactional_id, value = key.transactional_id, record.value
         if value is None:
             self.transactions.pop(transactional_id, None)
             self._ongoing.pop(transactional_id, None)
             self.recovery.on_replay(transactional_id, offset)
             return
-        assert isinstance(value, TransactionLogValue)
-        announced = self._announced.get(id(value))
-        if announced is not None and announced[0] is value:
-            transaction = announced[1]
-        else:
+        announced, transaction = self._announced.get(id(value), _NOT_ANNOUNCED)
+        if announced is not value:
+            assert isinstance(key, TransactionLogKey) and isinstance(value, TransactionLogValue)
             transaction = transaction_of(transactional_id, value)
         self.transactions[transactional_id] = transaction
         if self.recovery.surviving_end or self.recovery.to_abort:
             self.recovery.on_replay(transactional_id, offset)
-        if transaction.state is TransactionState.ONGOING:
+        if transaction.state is _ONGOING:
             self._ongoing[transactional_id] = None
         else:
             self._ongoing.pop(transactional_id, None)
@@ -432,21 +431,22 @@ class TransactionShard:
         transaction = self.transactions[transactional_id]
         pending = PendingMarkers(transaction, self._coordinator_epoch, self._on_written)
         self.completing[transactional_id] = pending
-        if pending.remaining:
-            pending.is_synced = self._partitions.needs_sync(transaction.partitions)
-            unsynced = self._unsynced(pending, (self.topic_partition,))
-            pending.is_pipelined = pending.is_synced and not unsynced
+        if not pending.remaining:
+            self._schedule_completion(pending, 0)
+        elif self._partitions.needs_sync(transaction.partitions):
+            unsynced = self._unsynced((self.topic_partition,))
+            pending.is_synced, pending.is_pipelined = True, not unsynced
             self._after_sync(pending, unsynced, self._markers.send)
         else:
-            self._schedule_completion(pending, 0)
+            self._markers.send(pending)
 
-    def _unsynced(self, pending: PendingMarkers, partitions: Iterable[TopicPartition]) -> list[TopicPartition]:
+    def _unsynced(self, partitions: Iterable[TopicPartition]) -> list[TopicPartition]:
         """Returns those of `partitions` that may not have synced the transaction's last record to disk yet.
 
         That record must already be replicated. The result is empty if the transaction needs no syncs.
         """
         is_synced = self._partitions.is_synced_and_replicated
-        return [each for each in partitions if not is_synced(each)] if pending.is_synced else []
+        return [each for each in partitions if not is_synced(each)]
 
     def _after_sync(
         self, pending: PendingMarkers, partitions: Collection[TopicPartition], then: Callable[[PendingMarkers], None]
@@ -456,14 +456,17 @@ class TransactionShard:
                 then(pending)
             return found is not None or pending.is_cancelled
 
-        if pending.is_synced and partitions:
+        if partitions:
             check_until(partial(self._partitions.check, pending.producer_id, partitions, syncs=True), accept)
         else:
             then(pending)
 
     def _on_written(self, pending: PendingMarkers) -> None:
-        partitions = self.transactions[pending.transactional_id].partitions - pending.synced_partitions
-        self._after_sync(pending, self._unsynced(pending, partitions), self._complete_now)
+        if pending.is_synced:
+            partitions = self.transactions[pending.transactional_id].partitions - pending.synced_partitions
+            self._after_sync(pending, self._unsynced(partitions), self._complete_now)
+        else:
+            self._complete_now(pending)
 
     def _on_completed(self, pending: PendingMarkers) -> None:
         del self.completing[pending.transactional_id]
@@ -493,9 +496,11 @@ class TransactionShard:
             if error and current is transaction:
                 self._counters.completions_retried += 1
                 self._schedule_completion(pending, RETRY_MS)
-            else:
+            elif pending.is_synced:
                 own = (self.topic_partition,)
-                self._after_sync(pending, own if error else self._unsynced(pending, own), self._on_completed)
+                self._after_sync(pending, own if error else self._unsynced(own), self._on_completed)
+            else:
+                self._on_completed(pending)
 
         if pending.is_pipelined or not pending.is_synced:
             pending.release_waiting()  # Their records follow this one, and are replicated together with it.

@@ -7,7 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Coroutine, Mapping
 from enum import Enum
-from typing import Any, NamedTuple, Protocol, TypeAlias
+from typing import Any, Protocol, TypeAlias
+
+import msgspec
 
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
@@ -27,13 +29,13 @@ class SupportedOperation(Enum):
         self.supports_epoch_bump = self.name == "ADD"
 
 
-class ProducerTransaction(NamedTuple):
+class ProducerTransaction(msgspec.Struct, frozen=True):
     transactional_id: str
     producer_id: int
     producer_epoch: int
 
 
-class VerificationResult(NamedTuple):
+class VerificationResult(msgspec.Struct, frozen=True):
     """The outcome of verifying a transaction before an append.
 
     `errors` has the partitions that must not be appended to. `guards` has a token for each partition whose log has no

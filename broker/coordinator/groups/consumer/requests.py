@@ -45,8 +45,8 @@ class ConsumerRequests:
         def heartbeat(shard: GroupShard, now_ms: int) -> CoordinatorResult[ConsumerGroupHeartbeatResponse]:
             return shard.consumer.heartbeats.heartbeat(client, request, hidden, now_ms)
 
-        watched = self._shards.member_refusals.watch_heartbeat(_describe_applicant(client, request), heartbeat)
-        return self._shards.perform_or_refuse(request.group_id, "consumer-group-heartbeat", watched, _error_response)
+        applicant = _describe_applicant(client, request)
+        return self._shards.perform_heartbeat(applicant, "consumer-group-heartbeat", heartbeat, _error_response)
 
     def _check(self, client: ClientInfo, request: ConsumerGroupHeartbeatRequest) -> None:
         """Validates the parts of a heartbeat that do not depend on its group. Raises ApiError."""

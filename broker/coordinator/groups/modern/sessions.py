@@ -56,9 +56,10 @@ class MemberSessions(Generic[G, E]):
         self.prolong(group_id, member)
         self.await_revocation(group_id, member)
 
-    def prolong(self, group_id: str, member: E) -> None:
-        """Restarts a member's session."""
-        timeout_ms = self._session_timeout_ms(group_id, member)
+    def prolong(self, group_id: str, member: E, timeout_ms: int | None = None) -> None:
+        """Restarts a member's session. A caller that knows the session timeout already can pass it."""
+        if timeout_ms is None:
+            timeout_ms = self._session_timeout_ms(group_id, member)
         self._set_deadline(SESSION, group_id, member.member_id, timeout_ms, "missed its session timeout")
 
     def await_revocation(self, group_id: str, member: E) -> None:

@@ -71,8 +71,7 @@ class ShareRequests:
                 self.start_initializing(group_id)
             return result.response
 
-        watched = self._shards.member_refusals.watch_heartbeat(applicant, operation)
-        result = self._shards.perform_or_refuse(group_id, "share-group-heartbeat", watched, _error_response)
+        result = self._shards.perform_heartbeat(applicant, "share-group-heartbeat", operation, _error_response)
         return map_result(result, respond)
 
     def describe(self, group_ids: Sequence[str]) -> ResultOrFuture[list[DescribedGroup]]:

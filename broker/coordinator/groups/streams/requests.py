@@ -35,8 +35,7 @@ class StreamsRequests:
         def heartbeat(shard: GroupShard, now_ms: int) -> CoordinatorResult[HeartbeatResult]:
             return shard.streams.kind.heartbeats.heartbeat(client, request, now_ms)
 
-        watched = self._shards.member_refusals.watch_heartbeat(applicant, heartbeat)
-        return self._shards.perform_or_refuse(request.group_id, "streams-group-heartbeat", watched, _error_response)
+        return self._shards.perform_heartbeat(applicant, "streams-group-heartbeat", heartbeat, _error_response)
 
     def describe(self, group_ids: Sequence[str]) -> ResultOrFuture[list[DescribedGroup]]:
         return self._shards.perform_by_partition(

@@ -10,7 +10,14 @@ from broker.coordinator.runtime.commit_tracker import DeferredReplyQueue
 from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, TimedOperation, TimerKey
 from broker.coordinator.runtime.timers import KeyedTimers, LoopAlarms
 from broker.environment.environment import SystemClock
-from protocol.coordinator.partitioning import java_string_hash, partition_for, table_position
+from protocol.coordinator.partitioning import (
+    CACHED_IDS_MAX,
+    CACHED_LENGTH_MAX,
+    _PartitionCache,
+    java_string_hash,
+    partition_for,
+    table_position,
+)
 from protocol.errors import ErrorCode
 from tests.support.coordinator_log import VirtualTime
 from tests.support.waiting import DEADLINE_S
@@ -36,6 +43,16 @@ def test_partition_is_the_absolute_value_of_the_hash() -> None:
     assert partition_for("Hello World", 50) == 862545276 % 50
     assert partition_for("Hello World", 50) != (-862545276 & 0x7FFFFFFF) % 50
     assert partition_for("polygenelubricants", 50) == 0
+
+
+def test_the_cache_of_partitions_is_bounded() -> None:
+    cache = _PartitionCache(50)
+    ids = [f"group-{number}" for number in range(CACHED_IDS_MAX + 10)]
+    long_id = "x" * (CACHED_LENGTH_MAX + 1)
+    for each in (*ids, *ids[-20:], long_id):
+        assert cache[each] == abs(java_string_hash(each)) % 50
+        assert len(cache) <= CACHED_IDS_MAX
+    assert ids[-1] in cache and long_id not in cache
 
 
 def test_ids_sort_as_in_the_tables_of_kafka() -> None:

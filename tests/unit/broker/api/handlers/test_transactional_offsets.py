@@ -179,7 +179,7 @@ async def test_old_producers_are_not_told_that_a_group_is_loaded(
     await add_offsets(client, producer_id, epoch)
     node.services.groups.on_resignation(0, 1)
     node.services.groups.on_election(0, 1)
-    node.services.groups.runtime._contexts[0]._loading.cancel()  # type: ignore[union-attr]
+    node.services.groups.runtime.contexts[0]._loading.cancel()  # type: ignore[union-attr]
     loading = ErrorCode.COORDINATOR_NOT_AVAILABLE if version < 2 else ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
     assert await commit(node, client, producer_id, epoch, version) == {("t", 0): loading}
 
