@@ -436,5 +436,5 @@ def _find_groups(
         try:
             found.update(match_names([name], groups, "group"))
         except UnknownNameError:
-            client.warn(f"{name} is not among the groups that are available now, and may exist nevertheless")
+            client.warn(f"the group {name} was not found, but a coordinator is unavailable, so it may exist")
     return {name: groups[name] for name in sorted(found)}

@@ -58,7 +58,7 @@ def test_commands_show_what_the_other_brokers_know(tmp_path, outage):
         with ThreadPoolExecutor() as pool:
             known, unknown, top, doctor = pool.map(run, commands)
         assert (known[0], known[1][0]["lag_is_whole"]) == (0, False)
-        assert unknown[0] == 1 and "may exist nevertheless" in unknown[2]
+        assert unknown[0] == 1 and "so it may exist" in unknown[2]
         assert [each["group"] for each in unknown[1]] == [available]
         assert any("broker 3 is not responding" in each for each in top[1][0]["wrong"])
         assert any(re.search("(broker|node) 3", each["text"]) for each in doctor[1])
