@@ -5,6 +5,7 @@ webhooks.
 from __future__ import annotations
 
 import argparse
+import gc
 import os
 import signal
 import socket
@@ -18,6 +19,7 @@ from functools import partial
 from typing import NoReturn
 
 from admin.diagnosis.collector import SnapshotCollector
+from admin.diagnosis.end_offsets import StableTopics
 from admin.watch.checks import Check, evaluate_snapshot, report_failure
 from admin.watch.notification import Event, Notification
 from admin.watch.outbox import Delivery, Outbox
@@ -44,9 +46,10 @@ def watch(options: argparse.Namespace, new_collector: Callable[[], SnapshotColle
     signal.signal(signal.SIGTERM, lambda *_: os._exit(OK))  # The first process of a container has no default action.
     cluster = bootstrap_of(options)
     tracker = ProblemTracker(options.hold)
+    stable_topics: StableTopics = {}
     while True:
         begun_s = time.monotonic()
-        check = _check(new_collector, options.ignore, tracker.needs_rebalances)
+        check = _check(new_collector, options.ignore, tracker.needs_rebalances, stable_topics)
         if (due := tracker.update(check, begun_s)) is not None:
             notification = _add_origin(due, cluster)
             for outbox, send in outboxes:
@@ -87,14 +90,23 @@ def _add_origin(notification: Notification, cluster: str) -> Notification:
     return notification._replace(host=socket.gethostname(), cluster=cluster, time=now)
 
 
-def _check(new_collector: Callable[[], SnapshotCollector], ignored: list[str], reads_rebalances: bool) -> Check:
+def _check(
+    new_collector: Callable[[], SnapshotCollector],
+    ignored: list[str],
+    reads_rebalances: bool,
+    stable_topics: StableTopics,
+) -> Check:
+    gc.disable()  # A snapshot has several objects for each partition, which the collector would scan in vain.
     try:
-        return evaluate_snapshot(new_collector().run(reads_rebalances=reads_rebalances), ignored)
+        snapshot = new_collector().run(reads_rebalances=reads_rebalances, stable_topics=stable_topics)
+        return evaluate_snapshot(snapshot, ignored)
     except ClientError as error:
         return report_failure(str(error))
     except Exception as error:  # A watcher that exits tells nobody.
         _warn(traceback.format_exc())
         return report_failure(repr(error))
+    finally:
+        gc.enable()
 
 
 def _read_senders(options: argparse.Namespace) -> dict[str, Callable[[Notification], None]]:
