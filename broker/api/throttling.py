@@ -53,8 +53,10 @@ class Charges(msgspec.Struct, eq=False):
 
     @property
     def spent_percent(self) -> float:
-        """The time that the event loop has spent on the request, in percent of one second, which is the unit of request
-        quotas."""
+        """The event loop time that the request has used, in the unit of request quotas: percent of one second.
+
+        For example, 10 ms is 1.0.
+        """
         working_s = 0.0 if self._begun_s is None else self._monotonic() - self._begun_s
         return (self._spent_s + working_s) * PERCENT
 
@@ -74,8 +76,9 @@ class Charges(msgspec.Struct, eq=False):
 
     @property
     def fetch_max_bytes(self) -> float:
-        """The largest fetch response that the client's quota allows. A larger one would always be throttled and never
-        return data.
+        """The size of the largest fetch response that fits the client's quota.
+
+        A larger response would be throttled every time, so the client would never get any records.
         """
         return math.inf if self.is_exempt else self._quotas.fetch.most_at_once(*self.client)
 
@@ -105,8 +108,10 @@ class Charges(msgspec.Struct, eq=False):
         )
 
     def charge_response(self, reported_ms: int) -> int:
-        """Charges the request to the client's quotas unless that is done already, and returns the throttle time in ms.
-        `reported_ms` is the throttle time that the response already has.
+        """Charges the request to the client's quotas, and returns the throttle time in ms.
+
+        `reported_ms` is the throttle time that is already set in the response. If the request was charged before, or is
+        exempt from quotas, `reported_ms` is returned unchanged.
         """
         quotas = self._quotas
         if self.is_exempt:

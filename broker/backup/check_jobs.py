@@ -64,8 +64,9 @@ class Findings:
     oldest: PointHeader | None = None
     """The oldest backup point that can still be restored. Set only if older points have disappeared from the store."""
     unread_objects: set[str] = field(default_factory=set)
-    """The keys of the backup objects that no check has read back in the current pass. Once all objects have been read,
-    a new pass begins with the full set."""
+    """The keys of the backup objects that are still to be read back. Each check reads some objects and removes their
+    keys. When the set is empty, it is refilled with all keys.
+    """
     data_usage: ReadUsage = field(default_factory=ReadUsage)
     index_usage: ReadUsage = field(default_factory=ReadUsage)
     damaged_objects: tuple[str, ...] = ()
@@ -242,8 +243,9 @@ def _choose_segments(
 def _needed_segments(
     remote: RemotePartition, backup: PartitionBackup, offset: int
 ) -> Iterator[tuple[int, RemoteSegment | None]]:
-    """Yields each remote segment that a restore needs from `offset` on, as a pair of an offset and the segment that
-    holds it. The segment is None if it is missing.
+    """Yields (offset, segment) for each remote segment that a restore needs, from `offset` on.
+
+    The segment contains the offset that it is paired with. It is None if no remote segment contains that offset.
     """
     if offset < backup.tiered_end_offset:
         segment = last = last_remote_segment(remote, backup.tiered_end_offset - 1, backup.end_offset)

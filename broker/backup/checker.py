@@ -63,7 +63,7 @@ class Checker:
         writer.on_loss = self._on_loss
 
     def _tiered_store_now(self) -> tuple[int, str | None]:
-        """Returns a value that identifies the state of the tiered store, so that the caller can detect changes.
+        """Returns a value that the caller compares between calls, to detect a change of the tiered store.
 
         The value changes when the store is replaced, when the original store comes back, and when the operator accepts
         a new store.

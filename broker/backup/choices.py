@@ -22,9 +22,10 @@ from storage.backup.state import BackupState
 
 
 def list_backed_up(choices: Choices, latest: BackupState | None) -> Choices:
-    """For each partition in `choices`, returns the choice that the latest backup point reflects (its `chosen_epoch`).
+    """Returns which replica the latest backup point holds, for each partition in `choices`.
 
-    A choice records which replica was kept after a partition's replicas had diverged.
+    When a partition's replicas have diverged, one of them is chosen as the leader. A `Choice` identifies that replica
+    by the leader epoch in which it was chosen. Partitions that are not in the backup are left out.
     """
     known = {} if latest is None else latest.partitions
     return tuple(Choice(*each.key, known[each.key].chosen_epoch) for each in choices if each.key in known)

@@ -26,17 +26,17 @@ SMALL_RANGE_BYTES: Final = 2 << 20
 TINY_RANGE_BYTES: Final = 16 << 10
 TINY_OBJECT_BYTES: Final = 1 << 20
 MANY_RANGES: Final = 32
-"""An object with this many live ranges is kept even if it is tiny.
+"""A tiny object is not merged with others if the backup still uses at least this many of its ranges.
 
-The uploader limits the number of files for one object, to as few as this. So the small logs of many idle partitions
-would end up in tiny objects again, and be uploaded again by every pass.
+Merging would not help. The uploader may put as few as this many files into one object, so many small logs would end up
+in tiny objects again. Every consolidation pass would then upload them once more.
 """
 BYTES_PER_POINT: Final = OBJECT_BYTES_MAX
 BYTES_PER_NEW_BYTE: Final = 2
 
 
 def budget_for(new_bytes: int) -> int:
-    """Returns how many bytes one backup point may upload again in order to merge small ranges.
+    """Returns how many bytes one backup point may re-upload to merge small ranges.
 
     The budget grows with `new_bytes`, the bytes produced per backup interval. With a fixed budget, merging could not
     keep up with fast producers.

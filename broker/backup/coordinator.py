@@ -60,10 +60,9 @@ class Cut(NamedTuple):
 
 
 class _Basis(NamedTuple):
-    """What the coordinator remembers from its last backup point: the draft of the next point, and the topics at that
-    time.
+    """The draft and the topic metadata that the coordinator had after its last backup point.
 
-    If neither has been replaced since, the next point needs to process only the partitions that have changed.
+    If the next attempt finds the same draft and the same topics, it processes only the partitions that have changed.
     """
 
     draft: Draft
@@ -159,8 +158,9 @@ class Coordinator:
         self.rejected = describe_pending(self._choices, self.backed_up_choices, self._context.image().topics)
 
     async def _read_age(self) -> None:
-        """Reads from the store how old the backup is. The next complete point may take long, and an operator who
-        considers a restore needs the age meanwhile.
+        """Sets `current` from the time of the last complete backup point in the store.
+
+        Making a new point may take long. Meanwhile, an operator needs the backup's age to decide on a restore.
         """
         await self._writer.sync()
         if (latest := self._writer.latest) is not None:
@@ -294,10 +294,10 @@ class Coordinator:
         return partitions
 
     def _keep_unlisted_records(self, image: MetadataImage) -> Generator[None, None, None]:
-        """Keeps newly tiered records in the backup if the backup of `__remote_log_metadata` is out of date.
+        """Keeps newly tiered records in the backup while a restore could not find them in tiered storage.
 
-        Records in tiered storage are normally left out of the backup. But a restore finds their remote segments only
-        through that topic.
+        The backup normally leaves tiered records out. A restore finds their segments through the topic
+        `__remote_log_metadata`. If the backup of that topic is out of date, it may not list the newest segments.
         """
         positions = self._positions
         topic = image.topics.by_name.get(REMOTE_LOG_METADATA_TOPIC)
@@ -307,10 +307,10 @@ class Coordinator:
                 yield
 
     def _wait_for_leaders(self, stale: list[PartitionKey], image: MetadataImage) -> None:
-        """Raises RetryError because the leaders of the `stale` partitions have reported no log position.
+        """Raises RetryError to give leaders more time to report their log positions.
 
-        Once this has lasted `STALE_INTERVALS` backup intervals, it returns instead, so that an incomplete point is
-        written.
+        `stale` lists the partitions that have no position yet. The wait ends after `STALE_INTERVALS` backup intervals.
+        This method then returns normally, and the caller writes an incomplete backup point.
         """
         now_s, latest = self._clock.monotonic(), self._writer.latest
         # Once this coordinator's points are incomplete, waiting again would only delay the other partitions.

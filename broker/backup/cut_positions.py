@@ -18,15 +18,15 @@ class CutPositions:
 
     def __init__(self) -> None:
         self.digests: dict[int, bytes] = {}
-        """The digest of each broker's last report, by broker id. It is sent with the next request, and a broker whose
-        own digest matches reports only its changes."""
+        """The digest (an id) of each broker's last report, by broker id. The coordinator sends it back in its next
+        request. The broker can then reply with only the positions that have changed since that report.
+        """
         self._reported: dict[int, dict[PartitionKey, Position]] = {}
         self.valid: dict[PartitionKey, Position] = {}
         self.leaders: dict[PartitionKey, int] = {}
         self.others: list[PartitionKey] = []
         self.stale: list[PartitionKey] = []
-        """The partitions that may have records which the backup lacks, because no valid log position was reported for
-        them."""
+        """The partitions without a valid log position. The backup may lack their newest records."""
 
     def receive(self, replies: Mapping[int, Reply]) -> Generator[None, None, set[PartitionKey]]:
         """Stores the brokers' reports, and returns the partitions for which a report has changed."""

@@ -31,8 +31,9 @@ class Draft:
         self.lost_keys: set[str] = set()
         """The keys of objects that are lost from the store, so that the new backup point must not refer to them."""
         self._damaged_logs: dict[PartitionKey, int] = {} if previous is None else previous._damaged_logs
-        """The compacted logs that are damaged on disk, each with the leader epoch in which the damage was found. During
-        that epoch, the log is not uploaded in place of its intact backup."""
+        """Maps each compacted log that is damaged on disk to the leader epoch in which the damage was found. Until the
+        epoch changes, the damaged log does not replace the intact copy in the backup.
+        """
         self._changed: set[PartitionKey] = set()
         """The partitions that planning has changed in this draft. All others are the same as in the latest backup
         point.
@@ -48,10 +49,10 @@ class Draft:
         return self._changed | self._changed_before
 
     def apply_choices(self, choices: Choices, positions: Mapping[PartitionKey, Position]) -> None:
-        """Marks a partition for a full upload if its replicas had diverged, and the backup may hold the records of a
-        replica that was not the chosen one.
+        """Marks partitions for a full upload if the backup may hold the records of a rejected replica.
 
-        See choices.py.
+        When a partition's replicas have diverged, one replica is chosen and the others are rejected. `choices` lists
+        these decisions (see choices.py).
         """
         for choice in choices:
             key = choice.key

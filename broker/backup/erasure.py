@@ -37,8 +37,9 @@ class Erasure:
         self.erased_ms = 0
         """The start time of the last completed erasure pass."""
         self.cleaned: dict[PartitionKey, int] = {}
-        """The compacted logs that differed from their backups when log positions were last collected. Each maps to the
-        offset up to which it has been compacted."""
+        """Maps a partition to the offset up to which its log is compacted. It includes only the compacted logs that
+        differed from their backups when the brokers last reported their positions.
+        """
 
     def is_due(self, now_ms: int, window_ms: int) -> bool:
         return self.deleted_through > 0 and not 0 <= now_ms - self.erased_ms < window_ms
@@ -53,9 +54,11 @@ class Erasure:
     ) -> Generator[None, None, None]:
         """Updates `deleted_through`, the newest backup object that may hold deleted records.
 
-        `before` is the latest backup point, and `after` is the state for the new point `number`. If `only` is given,
-        all other partitions must be unchanged since the latest point, and have the same position as in the previous
-        call.
+        `before` has the partitions of the latest backup point. `after` has the partitions of the new point, whose
+        number is `number`.
+
+        `only` limits the work to the listed partitions. It must include every partition that has changed since the
+        latest point, and every partition whose position has changed since the previous call.
         """
         cleaned = {}
         for key in before if only is None else only:

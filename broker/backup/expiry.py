@@ -48,8 +48,8 @@ class Expiry:
     def _window_start_ms(self) -> int:
         """Returns the start time of the backup's retention window. Older backup points may expire.
 
-        Shortly after startup, the time during which the node was down is not counted. A clock that is ahead at startup
-        looks like a long downtime, and would expire points too early.
+        Shortly after startup, the window is measured from the newest point found in the store, plus the time since
+        startup. The wall clock is not trusted yet: if it were ahead, points would expire too early.
         """
         context, running_s = self._context, self._clock.monotonic() - self._started_s
         now_ms = min(context.point_clock.wall_ms(), context.replicas.retention_clock.wall_ms())

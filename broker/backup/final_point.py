@@ -140,10 +140,10 @@ def _has_other_brokers(context: BackupContext, image: MetadataImage) -> bool:
 def _snapshots(
     context: BackupContext, image: MetadataImage, known: Mapping[PartitionKey, PartitionBackup], *, is_repair: bool
 ) -> tuple[dict[PartitionKey, LogSnapshot], dict[PartitionKey, LogSnapshot]]:
-    """Takes the log snapshots for the backup point that is written at shutdown. Returns two dicts.
+    """Takes the log snapshots for the backup point that is written at shutdown. Returns (final, others).
 
-    The first has the partitions that no other broker has taken over, each up to its log end. The second has this
-    broker's other partitions, each up to its high watermark, if the backup lacks some of their committed records.
+    `final` has the partitions that no other broker has taken over. Their snapshots reach the log end. `others` has the
+    remaining partitions whose committed records are not all backed up. Their snapshots reach the high watermark.
     """
     final, others, node_id = {}, {}, context.config.node_id
     for replica in context.replicas:

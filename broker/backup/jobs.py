@@ -176,8 +176,8 @@ def is_latest(store: ObjectStore, backup_id: Uuid, number: int) -> bool:
 def read_latest(store: ObjectStore, known: PointHeader | None) -> PointHeader | None:
     """Returns the header of the store's latest backup point, or None if the store has no points.
 
-    If the latest point is unreadable but has the same number as `known`, returns `known`. Any other unreadable point
-    raises BackupFormatError.
+    Raises BackupFormatError if that point is unreadable, unless the caller already has its header and passes it as
+    `known`.
     """
     chain = Chain(store)
     number = max((known and chain.numbers(known.number - 1)) or chain.numbers(), default=0)
@@ -213,9 +213,10 @@ def read_state(store: ObjectStore, header: PointHeader) -> tuple[bytes, str]:
 
 
 def _state_before_damage(chain: Chain, latest: PointHeader) -> BackupState:
-    """Returns a fallback state for a damaged backup point, so that not everything has to be uploaded again.
+    """Returns a state from which the backup can continue although its latest point is damaged.
 
-    The state has the ranges of an earlier full point, or none if no full point is readable.
+    The state is taken from an earlier full point, so that point's records need no new upload. If no full point is
+    readable, the state is empty.
     """
     numbers = range(latest.base, max(latest.oldest, latest.generation_start) - 1, -1)
     if (point := _first_full_point(chain, numbers)) is None:
@@ -271,7 +272,10 @@ def append_point(store: ObjectStore, backup_id: Uuid, number: int, data: bytes) 
 
 
 def find_oldest(store: ObjectStore, latest: PointHeader, since_ms: int) -> PointHeader:
-    """Returns the header of the oldest full point that must be kept to allow a restore to any time since `since_ms`."""
+    """Returns the header of the oldest backup point to keep, which is always a full point.
+
+    This point and the later ones allow a restore to any time since `since_ms`.
+    """
     if (present := oldest_after_loss(store, latest)) is not None:
         latest = replace(latest, oldest=present.number)
     chain = Chain(store)

@@ -121,11 +121,10 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
         return max(min(self.log.end_offset_for_epoch(last_epoch).offset, last_offset, end_offset), 0)
 
     def lost_ranges(self, start_offset: int, end_offset: int) -> list[Gap]:
-        """Returns the offset ranges whose records are known to be lost, and of which no bytes are left in the segment
-        files.
+        """Returns the offset ranges of lost records that have left no bytes in the segment files.
 
-        Reading the files would not reveal these ranges. The backup must still record them as gaps, or it would mistake
-        them for the result of compaction.
+        An upload finds damaged batches by reading them, but here there is nothing to read. The backup must still record
+        these ranges as gaps. Otherwise it would assume that compaction had removed the records.
         """
         return [
             Gap(max(hole.start_offset, start_offset), min(hole.end_offset, end_offset))

@@ -1,4 +1,8 @@
-"""Decides which already backed-up ranges to upload again: for repair, consolidation and erasure, in this order."""
+"""Decides which backed-up ranges to re-upload.
+
+There are three reasons, in order of priority: to repair damage, to merge small ranges (consolidation), and to get
+deleted records out of the store (erasure).
+"""
 
 from __future__ import annotations
 
@@ -15,8 +19,9 @@ from storage.backup.points import POINTS, PartitionKey, Range
 
 REPAIR_BYTES_PER_POINT: Final = 1 << 30
 ERASURE_ROUNDS: Final = 3
-"""How many times the erasure of deleted records tries to upload a range again. An upload can fail for ordinary reasons,
-for example because its segment was deleted."""
+"""The maximum number of attempts to re-upload a range while deleted records are erased from the backup. An attempt can
+fail for ordinary reasons, for example because the log segment was deleted.
+"""
 
 logger = logging.getLogger(__name__)
 

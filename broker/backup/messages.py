@@ -45,11 +45,11 @@ class Span(msgspec.Struct, frozen=True, array_like=True, gc=False):
     start_offset: int
     end_offset: int
     is_divisible: bool = False
-    """Whether a partial upload of the span is kept. Only a part that begins at the span's start offset can be kept."""
+    """Whether an incomplete upload is kept, provided that it covers the beginning of the span."""
     needs_all_records: bool = False
     """Whether the upload must be discarded if compaction has removed a record from the span."""
     is_optional: bool = False
-    """Whether the span is being uploaded again, so that the backup has its offsets even if this upload fails."""
+    """Whether the span is a re-upload. The backup already has these offsets, so this upload may fail."""
     size: int = -1
     """The size in bytes that the span must have, or the upload is discarded; -1 for any size."""
     is_repair: bool = False
@@ -139,7 +139,9 @@ class Resume(msgspec.Struct, frozen=True, tag=True):
 
     cut: Uuid
     known_digest: bytes = b""
-    """The digest of this broker's positions as the caller last received them, so that only changes need be sent."""
+    """The digest of the last position report that the caller received from this broker. It lets the broker reply with
+    only the changes since that report.
+    """
 
 
 class Upload(msgspec.Struct, frozen=True, tag=True):
@@ -169,14 +171,14 @@ class Reply(msgspec.Struct, frozen=True, omit_defaults=True):
     uploaded: Uploaded | None = None
     metadata_batch: tuple[int, int] | None = None
     settings: dict[str, str | None] | None = None
-    """In the reply to `Poll`: those of the broker's settings that apply to the cluster rather than to this one broker.
-    It is None if the broker runs an earlier release."""
+    """The broker's cluster-wide settings, without those that are specific to this broker. Set only in the reply to
+    `Poll`, and never by brokers of earlier releases.
+    """
     has_only_changes: bool = False
     """Whether `positions` and `removed` hold only the changes since the report with `Resume.known_digest`. Brokers of
     earlier releases always send all positions."""
     removed: list[PartitionKey] = []
     choices: Choices = ()
-    """The broker's record of which replica was chosen for each partition whose replicas had diverged (choices.py).
-
-    It is set in replies to `Poll` and `Resume`.
+    """The partitions whose replicas have diverged, each with the replica that was chosen to be kept (choices.py). Set
+    in the replies to `Poll` and `Resume`.
     """

@@ -115,10 +115,10 @@ def record_of(point: PointHeader) -> tuple[int, int, int]:
 
 
 async def forget_contradicted_records(context: BackupContext) -> None:
-    """Discards the saved identities of metadata records that the metadata log does not confirm. These identities serve
-    as proof that this cluster owns the backup.
+    """Forgets the saved proofs of backup ownership that the metadata log does not confirm.
 
-    This runs at each start, because the metadata may have been reset to an older copy.
+    A proof is the offset, epoch and timestamp of a metadata record that this broker had when it wrote a backup point.
+    This runs at each start, because the metadata log may have been replaced with an older copy.
     """
     file = context.known_store
     reached = [each for each in file.store.metadata_records if each[0] <= context.image().offset]
@@ -182,8 +182,10 @@ async def _may_take_over(latest: PointHeader, context: BackupContext, brokers: B
 
 
 def adopt(state: BackupState, generation: str) -> BackupState:
-    """Converts a backup state that was written before a restore, or by another restored cluster, so that this cluster
-    can continue from it. `generation` is the id of this cluster's restore.
+    """Returns a copy of `state` from which this cluster can continue another cluster's backup.
+
+    The other cluster is either the original from which this one was restored, or another restored cluster. `generation`
+    is the id of the restore that created this cluster.
 
     The next backup point must be a full point. All leader epochs are set to -1, which makes each leader compare the
     backed-up ranges with its log.

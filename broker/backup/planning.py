@@ -87,13 +87,14 @@ def plan(
 
 
 def without_new_remote_segments(old: PartitionBackup | None, position: Position) -> Position:
-    """Returns `position` with its tiered end offset lowered to that of `old`, the partition's current backup.
+    """Returns `position` with its tiered end offset lowered, so that newly tiered records stay in the backup.
 
-    Records in tiered storage are normally left out of the backup. The lower offset keeps newly tiered records in it.
-    That is needed when a backup point has an outdated list of remote segments, because a restore would not find the new
-    segments.
+    The backup normally leaves out the records below the tiered end offset. But if its list of remote segments is
+    outdated, a restore would not find the newest segments. So the offset is lowered to its value in `old`, the
+    partition's current backup.
 
-    The position is returned unchanged if some newly tiered records are neither on the local disk nor in the backup.
+    This works only while the local disk or the backup still has all newly tiered records. Otherwise `position` is
+    returned unchanged.
     """
     tiered_end = 0 if old is None else old.tiered_end_offset
     uploaded_end = old.ranges[-1].end_offset if old is not None and old.ranges and not old.needs_upload else 0
@@ -109,9 +110,10 @@ def _whole_log(target: PartitionBackup, position: Position) -> Plan:
 
 
 def _spans_with_gaps(backup: PartitionBackup) -> list[Span]:
-    """Returns the spans to upload again, one for each backed-up range that has a gap.
+    """Returns the offset spans to re-upload in order to fill the backup's gaps.
 
-    A span starts where the previous range ends, so it includes a gap just before its range.
+    There is one span for each backed-up range that contains a gap or directly follows one. The span covers both the gap
+    and the range.
     """
     spans, start = [], backup.ranges[0].start_offset
     for each in backup.ranges if backup.gaps else ():

@@ -51,8 +51,9 @@ class PositionTable:
                 self._outdated[key] = None
 
     def read_positions(self) -> Generator[None, None, dict[PartitionKey, Position | None]]:
-        """Computes the positions that may have changed; None stands for a removed partition. Pass the result to
-        `report` before taking further snapshots.
+        """Returns the current position of each log that may have changed, or None for a partition that was removed.
+
+        Pass the result to `report` before taking new snapshots.
         """
         found: dict[PartitionKey, Position | None] = {}
         for key in self._outdated | self._incomplete:
@@ -61,8 +62,10 @@ class PositionTable:
         return found
 
     def report(self, found: Mapping[PartitionKey, Position | None], cut: Uuid, known_digest: bytes) -> Reply:
-        """Stores the positions in `found`, and returns the reply for the coordinator. If `known_digest` matches the
-        previous positions, the reply has only the changes.
+        """Stores the positions in `found`, and builds the reply to the backup coordinator.
+
+        `known_digest` identifies the last report that the coordinator received. If that was this table's latest report,
+        the reply lists only the changes. Otherwise it lists all positions.
         """
         is_known = bool(known_digest) and known_digest == self.digest
         changed, removed = [], []

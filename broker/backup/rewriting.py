@@ -1,4 +1,4 @@
-"""Uploads ranges that are already in the backup again, spreading the work over many points. Does no I/O.
+"""Re-uploads offset ranges that the backup already has. The work is spread over many backup points. Does no I/O.
 
 Consolidation, erasure and repair each make passes over all partitions. Each backup point continues a pass where the
 previous point stopped. So a pass eventually reaches the last partition, even if there is always new work in the first
@@ -47,7 +47,9 @@ class RewritePass:
         self._is_required = is_required
         self._is_repair = is_repair
         self._done = self._planned = (0, 0)
-        """How far the pass is done, and how far it is planned. Each is an index into `_keys` and an offset."""
+        """`_done` is where the finished uploads end, and `_planned` is where the planned uploads end. Each is a pair:
+        the index of a partition in `_keys`, and an offset in that partition.
+        """
 
     def plan(self, logs: Logs, budget: int, chosen: dict[PartitionKey, list[Span]]) -> Generator[None, None, None]:
         """Adds the pass's next spans, about `budget` bytes in total, to `chosen`. Yields to allow time slicing."""

@@ -82,7 +82,9 @@ class BackupService:
         self._warnings = LogThrottle(WARNING_INTERVAL_S)
         self._started_s = self._succeeded_s = self._clock.monotonic()
         self._fence: FencedError | None = None
-        """The error by which this broker found that another cluster owns the backup. While set, it writes no points."""
+        """The error that showed that another cluster owns the backup, or None. While it is set, this broker writes no
+        backup points.
+        """
         self._failure: Verdict | None = None
         self._reported = BackupStatus(reason="no point has been made and checked since the start")
         """The last status received from the backup coordinator, when that is another broker."""
@@ -174,11 +176,11 @@ class BackupService:
         return max(self._context.point_clock.wall_ms(), status.point_ms, status.current_ms + status.age_ms)
 
     def may_delete(self, segment_id: Uuid, time_ms: int) -> bool:
-        """Whether a remote segment can now be deleted, because no backup point needs it. `time_ms` is when the segment
-        was marked for deletion.
+        """Whether a remote segment may be deleted, because no backup point needs it any more.
 
-        Timestamps alone are not trusted, because clocks may be wrong. So the result also stays False until the backup
-        has all records that were committed before the first call for this segment.
+        `time_ms` is when the segment was marked for deletion. It must be before the oldest backup point. But clocks may
+        be wrong, so there is a second condition: the backup must have caught up with the logs since this method first
+        found the segment expired.
         """
         # In the other states the age may be from the store, and so from a wall clock.
         is_current = self.status.state in (State.OK, State.DAMAGED)
@@ -245,10 +247,11 @@ class BackupService:
             await asyncio.sleep(delay_s)
 
     async def _claim_new_url(self) -> None:
-        """Marks an empty store as encrypted, before the first point is written.
+        """Marks an empty store as encrypted, before the first backup point is written.
 
-        The first point waits until all brokers have the URL. Until then, a broker may have the URL but not the
-        encryption secret. If it stopped and found the store empty, it would write its final point there unencrypted.
+        This protects a rolling restart that turns the backup on. No point is written until all brokers have the backup
+        URL. Meanwhile, a broker that has the URL but not the encryption secret may shut down. Without the mark, that
+        broker would write an unencrypted final point to the empty store.
         """
         context = self._context
         if context.store.secret is not None and not self._has_claimed and not context.known_store.store.id:
@@ -279,11 +282,10 @@ class BackupService:
         self._proven = _later(self._proven, now.earlier(status.proven_ms, status.proven_age_ms))
 
     async def _is_fence_lifted(self) -> bool:
-        """Whether this cluster may resume its backup, after it has stopped because another cluster seemed to own the
-        backup.
+        """Whether the backup may resume. It was stopped because another cluster seemed to own the store.
 
-        It may in three cases: the operator has ordered a takeover, the cluster's own store is back, or a broker now has
-        the metadata record that proves ownership. Raises FencedError while that record is still missing.
+        It may resume in three cases: the operator has ordered a takeover, this cluster's own store is back, or a broker
+        now has the metadata record that proves ownership. Raises FencedError while that record is still missing.
         """
         context, known = self._context, self._context.known_store.store.id
         if isinstance(self._fence, TakenOverError) and self._fence.generation == generation_to_replace(context):
@@ -353,10 +355,9 @@ class BackupService:
         self._logged = status.state
 
     async def _remember_store(self, found: Uuid) -> None:
-        """Records the backup id that was found in the store. A different id than before means that the store was
-        replaced, which is reported.
+        """Saves the backup id that was found in the store, and reports a replaced store if the id has changed.
 
-        The report stays until the former store is back, or until all its backup points would have expired.
+        The report is cleared when the original store is back, or when all its backup points would have expired.
         """
         if found == ZERO_UUID:
             return

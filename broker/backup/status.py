@@ -64,18 +64,22 @@ class Evidence(NamedTuple):
     failure: Verdict | None = None
     """Why the last attempt to bring the backup up to date failed."""
     gaps: str = ""
+    """A description of the offsets that the latest backup point lacks because they are damaged."""
     stale: str = ""
-    """A description of the partitions that the latest point lacks. `gaps` does the same for damaged offsets."""
+    """A description of the partitions whose newest records may be missing from the latest backup point."""
     reported: Verdict | None = None
     """The backup state to report until this broker has made and checked a backup point itself.
 
     It is this broker's earlier state, or the state received from the backup coordinator.
     """
     stalled_s: float = 0.0
-    """How long the current attempt has run, if that is too long; otherwise 0. A store that hangs raises no error."""
+    """The duration of the current backup attempt if it is taking too long, otherwise 0. This is how a hanging store is
+    noticed, since it raises no error.
+    """
     rejected: str = ""
-    """A description of the partitions whose replicas had diverged, and for which the latest backup point may hold the
-    records of a replica that was not the chosen one."""
+    """A description of the partitions that may be backed up from the wrong replica. Their replicas had diverged, and
+    the backup may not yet have the replica that was chosen to be kept.
+    """
 
 
 def judge(evidence: Evidence) -> Verdict:
@@ -107,8 +111,9 @@ class BackupStatus(msgspec.Struct, frozen=True):
     while nothing changes.
     """
     oldest_ms: int = -1
-    """The time of the oldest backup point that can be restored. It is -1 while the points' timestamps are unreliable,
-    and no remote segment is deleted then."""
+    """The time of the oldest backup point that can be restored, or -1 if the points' timestamps are unreliable. While
+    it is -1, no segment is deleted from tiered storage.
+    """
     is_owner: bool = False
     """Whether the backup was found to be this cluster's."""
     shares_segments: bool = False

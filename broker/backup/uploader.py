@@ -38,10 +38,9 @@ FIRST_OBJECT_S: Final = 15.0
 """The target upload time for each object of the first backup point. `barnabas init` waits for signs of progress, and it
 sees progress only when an object is finished."""
 BACKLOG_BYTES: Final = 1 << 30
-"""The number of bytes after which an upload stops early, if its spans may be uploaded in part.
-
-The coordinator keeps what was uploaded, and continues with fresh log positions. So little work is lost if a long first
-backup fails.
+"""The number of bytes after which an upload stops early, so that a failure during a long first backup loses little
+work. The coordinator keeps the uploaded part, and starts another upload for the rest. This applies only to spans with
+`is_divisible`.
 """
 
 
@@ -129,7 +128,11 @@ class Uploader:
 
 
 def _add_result(planned: _PlannedRange, key: str, uploaded: UploadedRange) -> None:
-    """Adds an uploaded range to its span's result. A range without an intact batch is merged into a neighbour."""
+    """Adds an uploaded range to the result of its span.
+
+    If the range has no intact batch, it gets no entry of its own. A neighbouring range is extended over its offsets
+    instead.
+    """
     upload, end_offset = planned.upload, planned.end_offset
     ranges, last_epoch = upload.result.ranges, upload.snapshot.epoch_at(end_offset - 1)
     upload.open_ranges -= 1

@@ -79,8 +79,9 @@ class PointWriter:
         """When `latest` was last known to be the store's latest point."""
         self._digest = MetadataDigest(self._executor)
         self._replaced: PointHeader | None = None
-        """While this cluster takes its backup back from a restored cluster: the last backup point that the restored
-        cluster wrote."""
+        """The last backup point that a restored cluster wrote. It is used while this cluster takes the backup back from
+        the restored cluster.
+        """
         self._is_prepared = False
         self.on_loss: Callable[[str], None] = lambda problem: None
         self._jumps: int | None = None
@@ -103,11 +104,11 @@ class PointWriter:
 
     @property
     def is_in_sync(self) -> bool:
-        """Whether `latest` was recently confirmed to be the store's latest point.
+        """Whether `latest` was recently confirmed to be the store's latest point. Writing a point requires this.
 
-        A point may be written only while this is true. Normally the conditional write fails if another writer has taken
-        the next point number. But after a long time, that writer's point may have expired and been deleted, so the
-        write would succeed.
+        Suppose that `latest` is point 7, and another writer adds point 8. A conditional write of point 8 then fails, as
+        it should. But much later, the other writer's point 8 has expired and been deleted, so the write would wrongly
+        succeed.
         """
         return self._clock.monotonic() - self._in_sync_s < self._context.expiry_period_s
 

@@ -63,7 +63,7 @@ def split_committable(
 
 
 def _split_partitions(topic: Topic, existing: Container[int]) -> tuple[Topic, Topic]:
-    """Returns a copy of the topic with the partitions that exist, and one with the others."""
+    """Returns two copies of the topic: the first with its existing partitions, the second with the unknown ones."""
     there = [each for each in topic.partitions if each.partition_index in existing]
     missing = [each for each in topic.partitions if each.partition_index not in existing]
     return replace(topic, partitions=there), replace(topic, partitions=missing)

@@ -52,11 +52,13 @@ Response = TypeVar("Response", AlterConfigsResponse, IncrementalAlterConfigsResp
 def alter(
     request: Request, response: type[Response], handle_locally: Callable[[Any], bool], context: RequestContext
 ) -> HandlerResult:
-    """Forwards the changes that must be stored to the controller, and returns a result for every resource.
+    """Handles a request to alter configurations, and returns a result for every resource.
 
-    `handle_locally` validates a resource or raises ApiError. It returns True if the change is complete and need not be
-    sent to the controller. Broker resources are authorized first, because validation opens the files named in the
-    settings, and its errors reveal information about those files.
+    Each resource is first passed to `handle_locally`, which raises ApiError if the change is invalid. If it returns
+    True, the change is complete. If it returns False, the change is forwarded to the controller.
+
+    Broker resources are authorized before they are validated. Validation opens the files that the settings name, so its
+    errors could reveal information about those files.
     """
 
     def handle(resource: Any) -> bool:

@@ -36,11 +36,12 @@ def handle(request: TokenRequest, context: AnyContext) -> HandlerResult:
 async def _create_unless_revoked(
     request: CreateDelegationTokenRequest, credential: UsedCredential, context: AnyContext
 ) -> Any:
-    """Creates a delegation token, but withholds it if the sender's credential has been revoked meanwhile.
+    """Creates a delegation token. If the sender's credential is revoked meanwhile, closes the connection instead of
+    responding.
 
-    The controller may create the token just after it has removed the user's other tokens, and the client must not get
-    its HMAC then. So this function waits until the new token appears in this node's metadata. By then, the metadata
-    also shows any earlier revocation. After a revocation, the connection is closed without a response.
+    Revoking a credential removes the user's tokens. The controller may create the new token just after that, and the
+    client must not receive it. So this function waits until the new token appears in this node's metadata. Any earlier
+    revocation is visible by then too.
     """
     response = await context.ask_controller(request)
     clock = context.node.clock

@@ -1,9 +1,8 @@
-"""Decides whether an authorization failure of Metadata or FindCoordinator is harmless, or keeps the client from
-working.
+"""Decides whether a denied Metadata or FindCoordinator request is harmless, or stops the client from working.
 
-Client libraries repeat these lookups automatically, for example for a topic that the application used only once, or for
-the group of a consumer that never joins or commits. So repeated denials alone do not show that the application is
-failing.
+Client libraries repeat these requests automatically, even when the application does not need the answer. For example,
+they keep asking about a topic that the application used only once. So repeated denials alone do not show that the
+application is failing.
 """
 
 from __future__ import annotations
@@ -18,10 +17,11 @@ from protocol.extensions.refusals import RefusalKey, RefusalKind
 
 
 def assess_denied_lookup(context: RequestContext, resource: ResourceType, names: Iterable[str]) -> None:
-    """Marks the denials of a Metadata or FindCoordinator lookup as harmless if the client otherwise works.
+    """Marks a denied Metadata or FindCoordinator lookup as harmless, if the same connection produces or fetches
+    records.
 
-    A client counts as working if its connection produces or fetches records. The authorizer has already recorded the
-    denials. If there are very many names, the authorizer records only the first ones in sorted order.
+    The authorizer has already recorded a denial for each of `names`. If there are very many names, it has recorded only
+    the first ones in sorted order, so only those are marked.
     """
     if not context.connection.uses_records:
         context.connection.watch_for_records()

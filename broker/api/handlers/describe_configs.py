@@ -66,10 +66,10 @@ async def _handle_slowly(request: DescribeConfigsRequest, context: AnyContext) -
 
 
 async def _handle_tiered_partitions(request: DescribeConfigsRequest, context: AnyContext) -> EncodedResponse:
-    """Describes the tiered storage status of this broker's partitions. The partitions are processed in slices, and each
-    slice adds one result to the response.
+    """Returns the tiered storage status of this broker's partitions, as a DescribeConfigs response.
 
-    No status is added if the request is denied or is about another resource than this broker.
+    The response has one result for each batch of partitions. It has no statuses if the request is denied, or if the
+    requested resource is not this broker.
     """
     [resource], tier = request.resources, _remote_tier(context)
     assert tier is not None and isinstance(context.node, NodeServices)
@@ -146,10 +146,10 @@ def _describe_public(status: Status[Any], request: DescribeConfigsRequest, conte
 
 
 def _is_allowed_alone(resource: Resource, status: Status[Any] | None, context: AnyContext) -> bool:
-    """Whether the sender may read the requested node status without the DescribeConfigs permission.
+    """Whether the sender may read a node status although it lacks the DescribeConfigs permission.
 
-    Three conditions must hold: the request names no other key, this status requires only Describe on the cluster, and
-    the sender has that permission.
+    Some statuses require only Describe on the cluster. That permission is enough if the status is the only key in the
+    request.
     """
     if status is None or status.access is not Access.DESCRIBE or not _is_one_broker(resource):
         return False

@@ -84,8 +84,8 @@ async def _result(
 def _lag(log: Log, replicas: ReplicaManager, *, is_future: bool) -> int:
     """Returns a log's offset lag for DescribeLogDirs.
 
-    For a future log (a copy being moved to another directory), this is the distance to the end of the current log. For
-    any other log, it is the distance to the high watermark.
+    Normally this is how far the log end is behind the high watermark. A future log is the new copy of a partition that
+    is moving to another directory. Its lag is how far it is behind the original log.
     """
     replica = replicas.find(*log.topic_partition)
     if replica is None:

@@ -19,10 +19,11 @@ _WAY_OF_READING: Final = attrgetter(
 
 
 def identify_reader(session: FetchSession, params: FetchParams, context: RequestContext) -> None:
-    """Makes a fetch session read all its partitions again if the sender, the ACLs or the fetch parameters have changed.
+    """Makes a fetch session check all its partitions again if the sender, the ACLs or the fetch parameters have
+    changed.
 
-    A fetch normally skips the session's idle partitions, and authorizes only the others. After such a change, the idle
-    partitions must be checked again too.
+    A fetch normally neither reads nor authorizes the session's idle partitions. So without this, an idle partition
+    would not be checked against a new ACL, for example.
     """
     authorizer = context.node.authorizer
     connection = context.connection

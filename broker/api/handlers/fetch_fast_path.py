@@ -48,8 +48,9 @@ _ASKED: Final = attrgetter(
 """Converts a session's partition to the `Asked` tuple of the fast path."""
 
 Read = Callable[[FetchContext, FetchParams, RequestContext, bool], HandlerResult]
-"""A function that continues a fetch on the general path, starting with the read. Its last argument says whether the
-fetch may still wait for data, and is False if it has already waited."""
+"""A function that hands a fetch over to the general path, which then reads the partitions. The boolean argument is True
+if the fetch may still wait for data, and False if it has already waited.
+"""
 
 
 def try_fetch(handle: Handle, read: Read, frame: Frame, context: RequestContext) -> Result:
@@ -113,9 +114,9 @@ def try_fetch(handle: Handle, read: Read, frame: Frame, context: RequestContext)
 
 
 def _is_authorized(authorizer: Authorizer, session: FetchSession, params: FetchParams, context: RequestContext) -> bool:
-    """Whether the authorizer's cache of allowed operations covers the whole fetch.
+    """Whether the authorizer has already granted, and cached, every permission that this fetch needs.
 
-    If it does, the use of those permissions is recorded.
+    If so, this also tells the authorizer that the permissions were used.
     """
     if params.replica_id >= 0:
         operation, resource, names = Operation.CLUSTER_ACTION, ResourceType.CLUSTER, {CLUSTER_NAME}
@@ -188,7 +189,9 @@ def _throttle_session(
     charges: Charges, session: FetchSession, found: dict[Replica, Fetched], params: FetchParams, context: RequestContext
 ) -> FetchResponse | None:
     """Charges the fetch to the consumer's quotas. Returns an empty response if the consumer is throttled, otherwise
-    None. A throttled fetch does not update the session's record of what the consumer has received.
+    None.
+
+    A throttled consumer does not receive the data in `found`, so the session does not mark that data as sent.
     """
     throttle_ms = charge_fetch(charges, filter(partial(_is_news, session), found.values()), params, context)
     if not throttle_ms:

@@ -12,10 +12,10 @@ from protocol.errors import ErrorCode
 
 
 def limit_to_link(max_bytes: int, min_bytes: int, context: RequestContext) -> int:
-    """Returns `max_bytes`, lowered to the response size limit of the consumer's connection, if the connection has one.
+    """Returns `max_bytes`, lowered to the response size that the consumer's network link can carry.
 
-    The limit that is applied is at least twice `min_bytes`. A response holds only whole batches, so it needs that room
-    to reach `min_bytes`.
+    Only connections from distant consumers have such a limit. It is never less than twice `min_bytes`: a response holds
+    only whole batches, so it needs extra room to reach `min_bytes`.
     """
     connection = context.connection
     if connection.is_near or not context.node.config.barnabas_fetch_link_sizing_enable:

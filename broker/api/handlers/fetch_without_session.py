@@ -31,8 +31,9 @@ if TYPE_CHECKING:
 
 
 IDLE_FROM: Final = 8
-"""The minimum number of partitions that a fetch must have before the responses for its idle partitions are cached. With
-fewer partitions, it is cheaper to read all of them every time."""
+"""Responses for idle partitions are cached only if a fetch has at least this many partitions. For a smaller fetch, it
+is cheaper to read every partition each time.
+"""
 PARTITIONS_MAX: Final = 10_000
 """The most partitions in a request on this fast path. A larger request would block the event loop, so the general path
 reads it in slices.
@@ -110,11 +111,12 @@ def _find_idle_responses(params: FetchParams, context: RequestContext) -> IdleRe
 def _read(
     idle: IdleResponses | None, asked: list[Asked], params: FetchParams, context: RequestContext
 ) -> _ReadResult | None:
-    """Reads the requested partitions, except for idle ones, whose responses come from the cache `idle`. Returns None if
-    the fetch needs the general path.
+    """Reads the requested partitions. Returns None if the fetch needs the general path.
 
-    One reason for None is that more than `READ_AT_ONCE` partitions need reading. Even then, the first `READ_AT_ONCE`
-    are read and the idle ones among them are cached, so that a later request may fit the fast path.
+    A partition is idle if it has no new records. Its response comes from the cache `idle`, without a read.
+
+    At most `READ_AT_ONCE` partitions are read. If more need reading, the result is None. The idle partitions found so
+    far are still cached, so the next fetch has fewer to read and may stay on the fast path.
     """
     if idle is None:
         read = read_partitions(asked, params, context) if len(asked) <= READ_AT_ONCE else None
@@ -165,8 +167,8 @@ def _respond(idle: IdleResponses | None, result: _ReadResult, params: FetchParam
 def _available_bytes(params: FetchParams, replica: Replica, requested: Asked) -> int:
     """Returns how many bytes a waiting fetch could now read from a partition.
 
-    In two cases the result is simply `min_bytes`, which ends the wait: if there is a new record and `min_bytes` is at
-    most 1, or if the size cannot be determined.
+    If `min_bytes` is at most 1, any new record is enough, so this returns `min_bytes` without measuring. It also
+    returns `min_bytes` if measuring fails. In both cases the fetch stops waiting.
     """
     _, _, offset, _, partition_max, _ = requested
     log = replica.log

@@ -47,8 +47,9 @@ def handle(request: GetTelemetrySubscriptionsRequest, context: RequestContext) -
 
 
 def _is_librdkafka(attributes: Mapping[str, str]) -> bool:
-    """Whether the client is based on librdkafka. Bindings for other languages send their own name, and mention
-    librdkafka in their version.
+    """Whether the client is librdkafka or a wrapper around it.
+
+    A wrapper sends its own software name, but mentions librdkafka in its software version.
     """
     return any("rdkafka" in attributes[f"client_software_{part}"] for part in ("name", "version"))
 

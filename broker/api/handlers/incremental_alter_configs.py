@@ -38,10 +38,10 @@ def handle(request: IncrementalAlterConfigsRequest, context: RequestContext) -> 
 
 
 def _resolve_lists_from_file(resource: Resource, context: RequestContext) -> None:
-    """Rewrites APPEND and SUBTRACT as SET where the list's current value comes from this broker's properties file.
+    """Turns APPEND and SUBTRACT into SET for list settings whose value comes from this broker's properties file.
 
-    The controller cannot see that file. It applies APPEND and SUBTRACT to all other lists itself, so that concurrent
-    changes do not overwrite each other.
+    The controller cannot see that file, so the broker has to compute the new list. All other lists are left to the
+    controller, so that concurrent changes do not overwrite each other.
     """
     layers = context.node.dynamic_config.layers
     for each in resource.configs:

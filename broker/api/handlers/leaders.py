@@ -52,8 +52,10 @@ class Leaders:
 
 
 def name_leaders(response: ProduceResponse, context: RequestContext) -> ProduceResponse:
-    """Adds error details to a Produce response, and returns it: the current leader of each partition that is not led
-    here, and a message if the disk is full.
+    """Adds details to the errors in a Produce response, and returns the response.
+
+    A partition with NOT_LEADER_OR_FOLLOWER gets its current leader. A partition with KAFKA_STORAGE_ERROR gets an error
+    message if its disk is full.
     """
     leaders = None
     for topic in response.responses:

@@ -38,10 +38,7 @@ _OPERATIONS: Final = {
 
 
 def find_only_status(keys: Sequence[str] | None) -> Status[Any] | None:
-    """Returns the node status that a DescribeConfigs request asks for, if that is the request's only key.
-
-    Otherwise returns None.
-    """
+    """Returns the node status that `keys` names, if `keys` has exactly one entry. Otherwise returns None."""
     return _BY_KEY.get(keys[0]) if keys is not None and len(keys) == 1 else None
 
 

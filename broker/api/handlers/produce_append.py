@@ -79,8 +79,9 @@ class PartitionAppend:
         self.leader_epoch = NO_EPOCH
         """The leader epoch of the append, if the response is delayed."""
         self.guard: VerificationGuard | None = None
-        """A token that shows the log that the transaction coordinator has confirmed this partition as part of the
-        transaction."""
+        """A token that is passed to the log with the append. It proves that the transaction coordinator has confirmed
+        that this partition is part of the transaction.
+        """
         self.wait_queue: OffsetQueue | None = None
         self.wait_offset = 0
         """The offset that must be reached before the response is sent. It applies only if `wait_queue` is set."""
