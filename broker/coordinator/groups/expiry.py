@@ -79,7 +79,8 @@ class OffsetExpiry:
     def _expired_offsets(self, now_ms: int) -> Iterator[OffsetKey | None]:
         """Scans all offsets, and yields the key of each expired one.
 
-        It yields None for the others, so that the caller can pause the scan. The store may be modified during a pause.
+        In between it yields None, which gives the caller a chance to pause the scan. The store may be modified during a
+        pause.
         """
         by_group = self._store.committed.by_group
         for group_id in list(by_group):
@@ -142,7 +143,7 @@ class OffsetExpiry:
 
 
 def _is_wanted(group: Group | None, topic: str) -> bool:
-    """Whether members may still want the group's offsets of a topic."""
+    """Whether the group's offsets in a topic must not expire, because members may still need them."""
     return group is not None and (not group.may_expire or group.is_subscribed_to(topic))
 
 
@@ -201,7 +202,10 @@ class _Removal:
         self._timers.schedule(self._key, delay_ms, sweep.run_slice)
 
     def _offsets_to_remove(self, found: list[str]) -> Iterator[OffsetKey | None]:
-        """Yields the key of each offset to remove, and None for the others. Appends the affected groups to `found`."""
+        """Yields the key of each offset that belongs to a deleted topic, and appends its group id to `found`.
+
+        In between it yields None, which gives the caller a chance to pause the scan.
+        """
         for group_id in chain(_drain(self._again), self._unseen):
             yield None
             for place in self._store.keys_in(group_id, self._ids):
@@ -213,9 +217,11 @@ class _Removal:
                 yield place
 
     def _are_gone(self, place: OffsetKey) -> set[bool]:
-        """Tests whether each committed or pending offset with this key belongs to a deleted topic.
+        """Checks which of a group's offsets in one partition belong to a deleted topic.
 
-        Returns the set of the results, so {True, False} means that some do and some do not.
+        There may be several offsets: the committed one, and those pending in transactions. The result is {True} if all
+        belong to a deleted topic, {False} if none do, and {True, False} if only some do. It is empty if there are no
+        offsets.
         """
         return {
             offset.record_offset < self._end_offset and offset.topic_id in self._ids[place.topic]

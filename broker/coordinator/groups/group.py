@@ -76,7 +76,7 @@ class Group(Protocol):
         ...
 
     def retained_since_ms(self, commit_timestamp_ms: int) -> int:
-        """Returns the time from which the retention of an offset with this commit time counts."""
+        """Returns when the retention period begins for an offset that was committed at `commit_timestamp_ms`."""
         ...
 
     def is_subscribed_to(self, topic: str) -> bool:
@@ -127,9 +127,10 @@ class GroupManager(Protocol):
 
     @property
     def decoded_record_types(self) -> frozenset[int]:
-        """The record types whose values must be decoded for replay.
+        """The record types whose values `replay` needs.
 
-        For other types, `replay` is passed the record's key in place of its value.
+        Values of other types are not decoded. For those, `replay` receives the key as the value too, so that it can
+        still tell the record from a tombstone.
         """
         ...
 

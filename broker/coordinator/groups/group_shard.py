@@ -147,7 +147,11 @@ class GroupShard:
     # ---- replay
 
     def decode(self, key: Buffer, value: Buffer | None) -> CoordinatorRecord:
-        """Decodes a record of the log. If its value is not needed for replay, the key is returned in its place."""
+        """Decodes a record of the log.
+
+        Values that replay does not need are not decoded. The returned record then has its key as a placeholder value,
+        because None would mean a tombstone.
+        """
         if len(key) < _INT16.size:
             raise DecodeError(f"{self.topic_partition} holds a record with a key of {len(key)} bytes")
         if _INT16.unpack_from(key)[0] in self._decoded_record_types:
@@ -256,11 +260,10 @@ class GroupShard:
         self._lost_offsets.on_losses(partitions, self._end_offset)
 
     def _remove_orphans(self) -> Iterator[None]:
-        """Removes the offsets of deleted topics that no earlier coordinator of this shard has cleaned up.
+        """Removes the offsets of deleted topics that earlier coordinators of this shard have left behind.
 
-        A topic that is missing from the metadata must have been deleted. It cannot be a topic that this node has yet to
-        learn of. The node's metadata includes its election as coordinator, and so also includes every topic that
-        earlier coordinators knew.
+        It is safe to treat a topic as deleted if it is missing from this node's metadata. That metadata includes this
+        node's election as coordinator, so it is newer than anything that an earlier coordinator saw.
         """
         topics: set[tuple[str, Uuid]] = set()
         for offsets in (self.store.committed, *self.store.pending.values()):

@@ -46,7 +46,7 @@ CHECK_INTERVAL_MS: Final = 1000
 
 @dataclass(slots=True)
 class _OldGeneration:
-    """A generation of a group that a rebalance must end, because the group's topics have lost records.
+    """A group generation that must be ended by a rebalance, because the group's topics have lost records.
 
     `since_ms` is the time of the earliest loss.
     """
@@ -86,9 +86,9 @@ class LossRebalances:
         return old if old is not None and old.group is self._classic.groups.get(group_id) else None
 
     def is_ending(self, group_id: str, generation: int | None, loss: Loss) -> bool:
-        """Whether a pending rebalance will end this generation of the group, because a log has lost records (`loss`).
+        """Whether a rebalance is pending that will end this generation of the group because of `loss`.
 
-        A `generation` of None means the current one.
+        `loss` describes a log's loss of its last records. A `generation` of None means the current one.
         """
         old = self._find(group_id)
         if old is None or loss.time_ms < old.since_ms:
@@ -110,21 +110,25 @@ class LossRebalances:
         self._schedule_check(group.group_id, 0)
 
     def stop_waiting(self, group_id: str) -> None:
-        """Lets the group rebalance at its next check, without waiting for commits in its remaining partitions."""
+        """Cancels the wait for the group's offset commits, so that its pending rebalance can start at the next
+        check.
+        """
         self.by_group[group_id].wait_ms = 0
 
     def _can_reload_offsets(self, group: ClassicGroup) -> bool:
         """Whether a rebalance would make the members continue at their committed offsets.
 
-        It would not in a cooperative group, whose members keep their positions. Nor would it while a subscribed topic
-        is missing, because some clients then assign no partitions at all."""
+        This is False in two cases. Members of a cooperative group keep their positions through a rebalance. And while a
+        subscribed topic is missing, some clients assign no partitions at all.
+        """
         topic_ids = map(self._topics.id_of, group.subscribed_topics or ())
         return group.protocol_name != COOPERATIVE_ASSIGNOR and None not in topic_ids
 
     def _needs_rebalance(self, group: ClassicGroup, has_read_lost_records: Callable[[], bool]) -> bool:
         """Whether a group should rebalance after its topics have lost records.
 
-        Either choice can make the group skip records, so this picks the one with the lower risk.
+        Without a rebalance, members may keep positions beyond the log's new end. With one, they reset their positions
+        in partitions without a committed offset. Both can skip records, so this picks the lower risk.
         """
         has_all_offsets = self._classic.rebalances.has_all_offsets(group)
         if not group.validates_positions:

@@ -42,14 +42,18 @@ SWEEP_KEY: Final = ("move-offsets-back",)
 EXPIRY_KEY: Final = ("forget-losses",)
 RETRY_MS: Final = 1000
 OLD_POSITIONS_MAX: Final = 10_000
-"""The maximum number of consumer positions from before a log's loss of records that are remembered.
+"""The maximum number of entries in `LostOffsets._old_positions`, which remembers consumer positions from before a log
+lost records.
 
-Beyond this number, the oldest entry is forgotten. The next commit for that partition may then be moved back
-unnecessarily, which can repeat records but never skips any.
+When it is full, the oldest entry is dropped. That partition's next commit may then be moved back unnecessarily. This
+can repeat records, but never skips any.
 """
 POLL_INTERVAL_MS: Final = 300_000
-"""The time after a log's loss of records during which a commit from a non-member is assumed to come from a running
-consumer. After that time, such a commit is assumed to come from an admin tool."""
+"""How long after a log has lost records a consumer may still commit its old position.
+
+This matters for commits from outside the group. During this time they are attributed to a running consumer, and
+afterwards to an admin tool.
+"""
 NO_EPOCH: Final = -1
 LATEST: Final = -1
 
@@ -67,21 +71,27 @@ class LostOffsets:
     ) -> None:
         self.losses = losses
         self.corrects_reads = False
-        """Whether OffsetFetch must move offsets back as it reads them. This is needed while a log's loss of records is
-        recent, or until all corrected offsets are stored."""
+        """Whether OffsetFetch must check its results for offsets that point to lost records, and move them back.
+
+        This is True from the time a log loses records until all corrected offsets are stored and the loss is no longer
+        recent.
+        """
         self._store = store
         self._classic = classic
         self._rebalances = rebalances
         self._timers = timers
         self._known_from: dict[TopicPartition, tuple[int, int]] = {}
-        """For each partition that has lost records, a pair: the time of its last loss, and the end offset of this
-        shard's own log when the shard learned of that loss."""
-        self._old_positions: OrderedDict[OffsetKey, int] = OrderedDict()
-        """For each group and partition, the first offset beyond the truncated log's end that was committed with leader
-        epoch 0.
+        """Maps each partition that has lost records to (time of the loss, offset).
 
-        Some clients always send epoch 0, so their epoch does not show whether a position is from before the truncation.
-        Only commits of exactly this offset are therefore treated as old positions.
+        The offset is where this shard's `__consumer_offsets` log ended when the shard learned of the loss. Commits
+        below it were accepted without knowledge of the loss.
+        """
+        self._old_positions: OrderedDict[OffsetKey, int] = OrderedDict()
+        """For each group and partition, a committed offset that is assumed to be from before the log lost records.
+
+        Normally a commit's leader epoch shows whether its position is old, but some clients always send epoch 0. So
+        their first commit beyond the log's new end is assumed to be old, and is remembered here. Repeats of that offset
+        are moved back too. Any other offset is accepted.
         """
         self._is_sweeping = False
         self._is_sweep_due = False
@@ -142,7 +152,8 @@ class LostOffsets:
     def correct(self, topic: str, partition: int, stored: OffsetAndMetadata) -> OffsetAndMetadata:
         """Returns a stored offset as clients should see it.
 
-        If the partition's log has lost records since the commit, the offset is capped at the log's end after that loss.
+        If the log has lost records since the commit, the offset is moved back. For example, offset 100 becomes 90 if a
+        power failure has shortened the log to 90.
         """
         losses = self.losses.of(topic, partition)
         if not losses:
@@ -186,7 +197,7 @@ class LostOffsets:
             self._timers.schedule(SWEEP_KEY, delay_ms, self._sweep)
 
     def _sweep(self, now_ms: int) -> CoordinatorResult[None]:
-        """Begins a pass over the offsets of the affected topics, which stores their corrections in slices."""
+        """Starts a background pass that stores corrected offsets for the topics that have lost records."""
         self._is_sweeping, self._is_sweep_due = True, False
         moved: dict[OffsetKey, str] = {}
 
@@ -247,7 +258,7 @@ class LostOffsets:
             self.losses.report(Adjustment.OFFSET, _describe(key, offset, loss.end_offset))
 
     def _predates(self, group_id: str, generation: int, loss: Loss) -> bool:
-        """Whether `generation` is the group's current generation, and began before the log lost records (`loss`)."""
+        """Whether the group is still in `generation`, and was already in it when the log lost records (`loss`)."""
         group = self._classic.groups.get(group_id)
         if group is None or generation != group.generation_id:
             return False
@@ -263,10 +274,10 @@ class LostOffsets:
         loss: Loss,
         now_ms: int,
     ) -> bool:
-        """Whether a committed offset refers to lost records, rather than to new records at the same offsets.
+        """Whether the offset in a commit is a position from before the log lost records.
 
-        If a transactional commit could be either, raises ILLEGAL_GENERATION, because a wrong guess would break
-        exactly-once processing.
+        New records reuse the lost offsets, so the offset alone does not tell. If the answer is unclear for a
+        transactional commit, this raises ILLEGAL_GENERATION. A wrong guess would break exactly-once processing.
         """
         if loss.end_offset < 0 or (offset <= loss.end_offset and offset != LATEST):
             return False

@@ -109,20 +109,21 @@ class MemberRefusals:
             self.on_error(applicant, ApiError(ErrorCode(error)))
 
     def note_fencing(self, request: _MemberRequest, error: ErrorCode) -> ErrorCode:
-        """Records the error of a heartbeat, sync or commit if it is FENCED_INSTANCE_ID, and returns it unchanged.
+        """Returns `error` unchanged, after recording it if it is FENCED_INSTANCE_ID.
 
-        Any of these requests may be the first to tell a static member that another has replaced it.
+        That error tells a static member that it has been replaced. It can come in response to a heartbeat, a SyncGroup
+        or an offset commit.
         """
         if error == ErrorCode.FENCED_INSTANCE_ID:
             self.on_error(Applicant(None, request.group_id, instance_id=request.group_instance_id), ApiError(error))
         return error
 
     def on_admitted(self, applicant: Applicant) -> None:
-        """Forgets the recorded rejections of members with the same settings as `applicant`, which has just been
-        admitted.
+        """Clears the recorded rejections that are resolved, now that `applicant` has been admitted to the group.
 
-        Rejections of members that listed only some of the applicant's assignors are forgotten too, because adding an
-        assignor is the fix for those.
+        These are the rejections of members with the same settings. A rejection for lack of a common assignor is also
+        cleared if the applicant has only added assignors. For example, "range" was rejected and "range, sticky" is
+        admitted.
         """
         for cause in _CONFLICTS:
             self._table.forget(_build_key(applicant, cause))

@@ -75,7 +75,10 @@ class NewPartitionCommits:
         """By group id, the newly added partitions in which offset 0 may still have to be committed."""
 
     def is_due(self, group_id: str) -> bool:
-        """Whether the group's initial offsets for new partitions are still unwritten, so a rebalance should wait."""
+        """Whether offset 0 still has to be committed for the group in a newly added partition.
+
+        If so, a rebalance should wait.
+        """
         self._growth.refresh()
         return next(self._find_writable(group_id), None) is not None
 
@@ -88,10 +91,10 @@ class NewPartitionCommits:
                 self._add(group_id, added)
 
     def finish_loading(self) -> Iterator[None]:
-        """After a load, finds the new partitions in which the previous coordinator may have failed to commit offset 0.
+        """Schedules the commits of offset 0 in new partitions that the previous coordinator may have missed.
 
-        A group is skipped if one of the new partitions is already assigned to it, because the group may have started
-        after the partitions were added.
+        This runs after the shard is loaded. It skips a group that is already assigned one of the new partitions. Such a
+        group may have started after the partitions were added.
         """
         by_topic = _index_by_topic(self._growth.list_recent())
         for group_id in list(self._store.committed.by_group) if by_topic else ():
@@ -124,7 +127,11 @@ class NewPartitionCommits:
         return any(each.committed_offset >= 0 and is_valid_for(each.topic_id, topic_id) for each in stored.values())
 
     def _find_assigned(self, group_id: str, topic: str) -> Collection[int] | None:
-        """Returns the partitions of a topic that the group's members are meant to read, or None if that is unknown."""
+        """Returns the partitions of a topic that are assigned to the group's members.
+
+        For consumer and streams groups, this uses the target assignment. Returns None if the assignment cannot be
+        determined.
+        """
         group = self._groups.get(group_id)
         if isinstance(group, ClassicGroup):
             by_topic = assigned_partitions(member.assignment for member in group.members.values())

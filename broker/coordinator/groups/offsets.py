@@ -173,9 +173,9 @@ class OffsetStore:
 
 
 def is_valid_for(stored: Uuid, topic_id: Uuid | None) -> bool:
-    """Whether an offset that was stored with the topic id `stored` belongs to the topic that has its name now.
-    `topic_id` is that topic's id, or None if no such topic exists.
+    """Whether a committed offset belongs to the current topic, and not to a deleted topic of the same name.
 
-    Older releases stored no id, and their offsets always match.
+    `stored` is the topic id that was stored with the offset. `topic_id` is the current topic's id, or None if the topic
+    does not exist. Older releases stored no id, and their offsets always match.
     """
     return stored in (topic_id, ZERO_UUID)

@@ -76,16 +76,17 @@ class _Deletions:
     last_epochs: dict[str, int] = field(default_factory=dict)
     """For each deleted topic, the last generation or group epoch in which members may have read it."""
     recent: dict[str, int | None] = field(default_factory=dict)
-    """The topics deleted within the last DEFAULT_START_MS.
+    """The topics that were deleted within the last DEFAULT_START_MS.
 
-    Each maps to the first group epoch in which a member fetched offsets for the recreated topic, or to None if no
-    member has yet.
+    Each value is the group epoch of the first OffsetFetch for the recreated topic, or None before that request.
     """
     has_commits: bool = False
     """Whether the group had offsets when the topic was deleted, or committed some before it was recreated."""
     has_new_partitions: bool = False
-    """Whether a recreated topic has more partitions than the group has assigned for it. Without a rebalance, members
-    would find the additional partitions only minutes later."""
+    """Whether a recreated topic has partitions that the group's assignment lacks.
+
+    Without a rebalance, members would find them only minutes later.
+    """
 
 
 class StaleCommits:
@@ -105,7 +106,7 @@ class StaleCommits:
         self.by_group: dict[str, _Deletions] = {}
 
     def finish_loading(self) -> Iterator[None]:
-        """Finds topics that were deleted under an earlier coordinator: they are still assigned, but do not exist."""
+        """Finds the subscribed topics of classic groups that were deleted before this broker became the coordinator."""
         for group in list(self._classic.groups.values()):
             if missing := [name for name in group.subscribed_topics or () if self._topics.id_of(name) is None]:
                 self._note(group, group.generation_id, _count_assigned(group), missing)
@@ -148,7 +149,10 @@ class StaleCommits:
         return known if known is not None and known.group is group else None
 
     def _find_stale_topics(self, group: Group | None, epoch: int) -> set[str]:
-        """Returns the deleted topics for which a member in this epoch may still hold a position from the old topic."""
+        """Returns the topics that were deleted during or after `epoch`, while the group was reading them.
+
+        A member in that epoch may still commit its position in the deleted topic, even if the topic has been recreated.
+        """
         known = self._find_deletions(group)
         return {name for name, last in known.last_epochs.items() if 0 <= epoch <= last} if known else set()
 
@@ -200,9 +204,9 @@ class StaleCommits:
     def withhold_partitions(self, group: ConsumerGroup, member: ConsumerMember, now_ms: int) -> Partitions:
         """Returns the partitions that a member with `group.protocol=consumer` must not be assigned yet.
 
-        When a member revokes partitions of a deleted topic, the recreated topic's partitions are withheld briefly, so
-        that offset resets in progress can finish. Only partitions with a committed offset are withheld.
-        `ClassicRebalancer.reload_offsets` does the same for classic groups.
+        After a topic is deleted and recreated, a member may be in the middle of an offset reset. So the new topic's
+        partitions are withheld briefly, until the reset has finished. Only partitions with a committed offset are
+        withheld. `ClassicRebalancer.reload_offsets` does the same for classic groups.
         """
         image = self._topics.image
         waits = {name: end for name, end in group.resetting_until_ms.items() if 0 < end - now_ms <= RESET_WAIT_MS}
@@ -241,9 +245,10 @@ class StaleCommits:
                         each.committed_offset = 0
 
     def replace_stale_offsets(self, group: Group | None, request: OffsetCommitRequest) -> OffsetCommitRequest:
-        """Returns the request with any stale offsets, which are positions in a deleted topic, replaced.
+        """Returns the request, corrected if it commits positions from a topic that has since been deleted and
+        recreated.
 
-        The replacement is the group's offset in the recreated topic, or 0 if it has none.
+        Each such position is replaced with the group's offset in the new topic, or with 0 if the group has none.
         """
         stale = self._find_stale_topics(group, request.generation_id_or_member_epoch)
         if not stale:
@@ -265,9 +270,9 @@ class StaleCommits:
     def drop_default_epochs(self, request: OffsetCommitRequest | TxnOffsetCommitRequest) -> None:
         """Replaces leader epoch 0 with "no epoch" in commits for a recreated topic.
 
-        Sarama and kafka-go send 0 if they have no epoch. But a recreated topic starts at a higher leader epoch, so its
-        epoch 0 ends at offset 0. A Java consumer that fetched such a commit would assume a truncation, and rewind to
-        offset 0.
+        Sarama and kafka-go send 0 when they do not know the epoch. A recreated topic starts at a higher epoch, so it
+        has no records from epoch 0. If a Java consumer later fetched such a commit, it would conclude that the log was
+        truncated, and rewind to offset 0.
         """
         deleted = self._topics.image.deleted_epochs
         if not deleted:

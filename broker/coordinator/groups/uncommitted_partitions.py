@@ -74,11 +74,13 @@ class UncommittedPartitions:
     def commit_empty(
         self, group_id: str, lookup: EmptyLookup, missing: dict[TopicPartition, Uuid], now_ms: int
     ) -> list[CoordinatorRecord]:
-        """Returns the records that commit the start offsets of the empty partitions among `missing`. The lookup must
+        """Returns the records that commit the start offset in each empty partition of `missing`.
+
+        `missing` has the group's partitions without a committed offset. `lookup` says which of them are empty, and must
         have finished.
 
-        In an empty partition the start offset equals the end offset, so that must be the member's position, whatever
-        its `auto.offset.reset`. In a partition with records, the coordinator cannot know the member's position.
+        An empty partition has only one possible position, so this commit is right for any `auto.offset.reset`. In a
+        partition with records, the coordinator cannot know the member's position.
         """
         topic_ids, found = lookup
         starts = {} if found.cancelled() else found.result()

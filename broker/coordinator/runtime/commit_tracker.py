@@ -109,8 +109,9 @@ class CommitTracker:
             self._last_offsets[entity] = offset
 
     def last_offset_of(self, saw: tuple[str, ...] | None) -> int:
-        """Returns the offset of the last record that a reply depends on. `saw` names the groups or transactional ids
-        whose state the reply shows; None means all.
+        """Returns the offset that must be committed before a reply may be sent, or -1 if there is none.
+
+        `saw` names the groups or transactional ids whose state is in the reply. None means all of them.
         """
         if saw is None:
             return self.next_offset - 1

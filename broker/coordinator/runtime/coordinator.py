@@ -139,8 +139,11 @@ class CoordinatorRuntime(Generic[S]):
             context.perform(name, operation, complete, transaction)
 
     def complete_transaction(self, partition: int, marker: TransactionMarker, complete: Completion[None]) -> None:
-        """Ends a transaction in the partition's log and in its shard. `complete` is called as by `perform`. The log may
-        refuse the marker with INVALID_PRODUCER_EPOCH or TRANSACTION_COORDINATOR_FENCED."""
+        """Writes a transaction marker to the partition's log, and applies it to the shard.
+
+        `complete` is called once, with the same outcomes as in `perform`. In addition, the log may reject the marker
+        with INVALID_PRODUCER_EPOCH or TRANSACTION_COORDINATOR_FENCED.
+        """
         context = self.contexts.get(partition)
         if context is None:
             complete(ErrorCode.NOT_COORDINATOR, None)
@@ -235,7 +238,11 @@ class Coordinator(Generic[S]):
         error_for_client: Callable[[ErrorCode], ErrorCode],
         transaction: TransactionContext | None = None,
     ) -> ResultOrFuture[T]:
-        """Runs an operation like `CoordinatorRuntime.perform`, and returns its reply, or `failed` of its error."""
+        """Runs an operation on a partition's shard, like `CoordinatorRuntime.perform`, and returns its reply.
+
+        If the operation fails, `error_for_client` translates the error code, and `failed` builds the reply from that
+        code.
+        """
         context = self.runtime.contexts.get(partition)
         if context is None:
             return failed(error_for_client(ErrorCode.NOT_COORDINATOR))

@@ -235,8 +235,10 @@ class ShardLoader:
             await self._slices.pause()
 
     async def _replay_latest(self) -> None:
-        """Replays the collected records. Each is freed immediately, since freeing them all at once would stall the
-        event loop."""
+        """Replays the records that were collected so far.
+
+        Each record is freed right after its replay. Freeing them all at the end would stall the event loop.
+        """
         committed, self._latest.committed = self._latest.committed, {}
         keys = list(reversed(committed))
         while keys:

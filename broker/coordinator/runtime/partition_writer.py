@@ -69,9 +69,10 @@ class PartitionWriter(Protocol):
         ...
 
     def is_certainly_leader(self, topic_partition: TopicPartition) -> bool:
-        """Whether this broker can tell from its own state that it still leads the partition.
+        """Whether this broker can be sure that it still leads the partition, without asking the controller.
 
-        This is not a given, because a leader that is cut off from the network does not hear of its successor.
+        Its metadata is not enough for that: a leader that is cut off from the network does not learn that it was
+        replaced.
         """
         ...
 

@@ -18,8 +18,8 @@ S = TypeVar("S", bound=CoordinatorShard)
 LOADS_MAX: Final = 4
 """The maximum number of shards that load concurrently.
 
-Without a limit, a node that is elected leader of fifty partitions would hold parts of fifty logs in memory. Kafka loads
-one shard at a time, so all others wait while that load blocks on the disk.
+Without a limit, a node that becomes the leader of fifty partitions would hold parts of fifty logs in memory. With a
+limit of one, as in Kafka, a load that waits for the disk would delay all others.
 """
 
 

@@ -63,10 +63,10 @@ class CoordinatorResult(msgspec.Struct, Generic[T], eq=False):
     encoded: EncodedRecords | None = None
     """Already encoded records to append instead of `records`. Not for use in transactions."""
     checks_leadership: bool = False
-    """Whether to confirm that this broker is still the leader before the reply is sent.
+    """Whether this broker must confirm that it is still the leader before it sends the reply.
 
-    Set it if a stale reply would do harm and the operation writes no record. An operation that writes a record does not
-    need it, because the record's commit proves the leadership.
+    Set this for a read-only operation whose reply would do harm if it were stale. Writes do not need it, because only
+    the leader can commit a record.
     """
 
 

@@ -169,8 +169,8 @@ class StatePersister:
     def _may_pass(self, key: SharePartitionKey, error: ErrorCode) -> bool:
         """Whether an error is temporary, so that the call should be retried.
 
-        UNKNOWN_TOPIC_OR_PARTITION counts as temporary if this node knows the partition, because the coordinator's
-        metadata may lag.
+        UNKNOWN_TOPIC_OR_PARTITION is temporary if this node's metadata has the partition. The share coordinator may not
+        have received that metadata yet.
         """
         return error in _PASSING or (error == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION and self._local.exists(key))
 

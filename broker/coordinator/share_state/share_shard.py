@@ -79,7 +79,10 @@ class LogPruner:
         self._is_sweep_due = False
 
     def start(self) -> None:
-        """Starts pruning. The first run is immediate, because a crash may have moved the log start offset back."""
+        """Starts pruning the log periodically.
+
+        The first run is immediate, because a crash may have undone the last pruning.
+        """
         self.sweep_soon()
         self._timers.schedule(_PRUNE, 0, self._prune)
 
@@ -91,7 +94,8 @@ class LogPruner:
     def _records_max(self) -> int:
         """The number of new records after which the log is pruned.
 
-        It grows with the number of share partitions, so that their snapshots stay a small part of the log.
+        Pruning may write a snapshot of each share partition. So this number grows with the number of share partitions,
+        which keeps snapshots a small part of the log.
         """
         return max(self._settings.records_between_prunings, 4 * len(self._states))
 

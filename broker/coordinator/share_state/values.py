@@ -96,9 +96,9 @@ class Write(NamedTuple):
     batches: Sequence[StateBatch]
 
     def progress_after(self, start_offset: int, complete_count: int) -> tuple[int, int]:
-        """Returns the share partition's start offset and its count of completed deliveries after this write.
+        """Returns (start offset, count of completed deliveries) after this write, given the values before it.
 
-        The partition's progress never moves backwards, so a write that arrives late or twice does no harm.
+        The pair never moves backwards, so a write that arrives late or twice does no harm.
         """
         return max((start_offset, complete_count), (self.start_offset, self.delivery_complete_count))
 

@@ -89,9 +89,10 @@ def _may_be(transaction: Transaction, expected: ProducerIdAndEpoch) -> bool:
 
 
 def _is_next(transaction: Transaction, producer: ProducerIdAndEpoch) -> bool:
-    """Whether the request is for the producer's next transaction, while the previous one's markers are being written.
+    """Whether `producer` is the id and epoch of the next transaction, while the current one is still being completed.
 
-    Such a request has to wait. It has the next epoch, or a new producer id if the old id has run out of epochs.
+    A request with that identity has to wait until the markers are written. The next transaction uses the next epoch, or
+    a new producer id if the old id has run out of epochs.
     """
     return transaction.state.is_prepared and (producer.producer_id, producer.epoch) == identity_when_complete(
         transaction
@@ -177,14 +178,13 @@ def _end_with_bump(
     take_producer_id: TakeProducerId,
     now_ms: int,
 ) -> Decision:
-    """Decides on an EndTxn of transaction version 2, where each end bumps the producer epoch.
+    """Returns the next state or an error for an EndTxn in transaction version 2, where every EndTxn bumps the epoch.
 
-    A request with the current epoch ends the current transaction. A request with the previous epoch is normally a
-    retry.
+    A request with the current epoch ends the current transaction. A request with the previous epoch is a retry,
+    provided that a version 2 client ended the last transaction.
 
-    There is one exception. If an older client, which does not bump the epoch, ended the last transaction, then that
-    client has replaced the sender. So the sender is fenced. Kafka does not check this, and ends up with both clients in
-    the same epoch.
+    If an older client ended the last transaction, the epoch is higher because that client has replaced the sender. So
+    the sender is fenced. Kafka does not check this, and both clients end up with the same epoch.
     """
     if _is_next(transaction, producer):
         return ErrorCode.CONCURRENT_TRANSACTIONS
@@ -234,7 +234,10 @@ def _prepared_with_bump(
 def abort_without_client(
     transaction: Transaction, server_version: int, take_producer_id: TakeProducerId, now_ms: int
 ) -> Decision:
-    """Aborts an ongoing transaction that timed out or whose producer restarted, and bumps the epoch to fence it."""
+    """Returns the state that aborts an ongoing transaction and fences its producer with a new epoch.
+
+    This is used when the transaction times out, or when its producer restarts.
+    """
     assert transaction.state is TransactionState.ONGOING
     abort = TransactionState.PREPARE_ABORT
     if server_version >= EPOCH_BUMP_VERSION:

@@ -37,9 +37,9 @@ class ListFilter(NamedTuple):
 
 
 def states_of(titles: Collection[str]) -> tuple[frozenset[TransactionState] | None, list[str]]:
-    """Parses the state filter of ListTransactions.
+    """Parses the state filter of ListTransactions. Returns (states, unknown names).
 
-    Returns the recognized states, and the names that are not states. The first is None if the filter is empty.
+    `states` is None if `titles` is empty, which means that all states match.
     """
     states = frozenset(STATES_BY_TITLE[title] for title in titles if title in STATES_BY_TITLE)
     unknown = [title for title in titles if title not in STATES_BY_TITLE and title not in TITLES_NEVER_SEEN]

@@ -44,16 +44,19 @@ class LossRecovery:
         self.to_retire: dict[str, None] = {}
         self.to_abort: dict[str, None] = {}
         self._marked: set[str] = set()
-        """The transactional ids that are waiting to be fenced (`to_retire`), and whose commit marker has reached all
-        their partitions."""
+        """The transactional ids in `to_retire` whose last commit has its marker in every partition. Their producer ids
+        can now be safely fenced.
+        """
         self._is_loaded = False
 
     def is_pending(self, transactional_id: str) -> bool:
         return transactional_id in self.to_retire or transactional_id in self.to_abort
 
     def on_replay(self, transactional_id: str, offset: int) -> None:
-        """Updates the lists of transactional ids to fence or abort, after the shard has replayed this id's record at
-        `offset`."""
+        """Updates `to_retire` and `to_abort`, the transactional ids to fence or abort.
+
+        The shard calls this after it has replayed the record at `offset`, which belongs to `transactional_id`.
+        """
         transaction = self._transactions.get(transactional_id)
         if transaction is None or transaction.state is not TransactionState.ONGOING:
             self.to_abort.pop(transactional_id, None)
@@ -64,11 +67,10 @@ class LossRecovery:
             self.to_retire[transactional_id] = None
 
     def on_loaded(self, transaction: Transaction) -> bool:
-        """Checks whether a log's loss of records affects a transaction that the shard has just loaded, and plans its
-        recovery.
+        """Plans the recovery of a newly loaded transaction, if a log has lost records that concern it.
 
-        Returns True if the shard may send the transaction's markers as usual, once its commit or abort is decided.
-        Returns False if the partitions' leaders will end the transaction instead.
+        Returns True if the shard may end the transaction as usual, by sending markers. Returns False if the partitions'
+        leaders will end it instead.
         """
         self._is_loaded = True
         if transaction.transactional_id not in self.to_retire:
@@ -83,11 +85,10 @@ class LossRecovery:
         return _is_commit_without_evidence(transaction)
 
     def _wait_for_markers(self, transaction: Transaction, commit: Commit) -> None:
-        """Polls the partitions of a decided commit until each has written its marker, and only then allows the producer
-        id to be replaced.
+        """Polls the partitions of a committed transaction until all have written the commit marker.
 
-        Only the last commit of a transactional id is stored. If a new producer committed before all markers were
-        written, its commit would overwrite the stored one, which a slow partition still needs to learn the outcome.
+        Until then, the transactional id gets no new producer. A partition without the marker learns the outcome from
+        the stored `Commit`. Only the latest `Commit` is stored, so a new producer could overwrite it too early.
         """
 
         def accept(found: CheckResult) -> bool:
@@ -99,8 +100,10 @@ class LossRecovery:
         check_until(partial(self._partitions.check, commit.producer_id, transaction.partitions, syncs=True), accept)
 
     def on_losses(self, ongoing: Iterable[str], partitions: Set[TopicPartition]) -> None:
-        """Schedules the abort of each ongoing transaction that includes one of these partitions, whose logs have lost
-        records."""
+        """Schedules the abort of the transactions that may have lost records.
+
+        `partitions` are the partitions whose logs have lost records. `ongoing` has the transactional ids to check.
+        """
         for each in ongoing:
             if each not in self.to_retire and not partitions.isdisjoint(self._transactions[each].partitions):
                 self.to_abort[each] = None
@@ -146,11 +149,10 @@ class LossRecovery:
 
 
 def _is_commit_without_evidence(transaction: Transaction) -> bool:
-    """Whether a commit is decided, but has no stored `Commit` that says which records it covers.
+    """Whether the transaction is in PREPARE_COMMIT without a stored `Commit`, which would identify its records.
 
-    Apache Kafka and older releases store no `Commit`, and neither does transaction.version 0. Such a commit is
-    completed with ordinary commit markers. Aborting it in the remaining partitions would leave the transaction half
-    committed, even if no record was lost.
+    Apache Kafka, older releases and transaction.version 0 store no `Commit`. Such a transaction is completed with
+    ordinary commit markers. Some partitions may have their marker already, so an abort could leave it half committed.
     """
     return transaction.state is TransactionState.PREPARE_COMMIT and transaction.last_commit is None
 
@@ -160,7 +162,9 @@ def is_retired(transaction: Transaction) -> bool:
 
 
 def retire(transaction: Transaction) -> Transaction:
-    """Returns the transaction as completed, and at the highest epoch, so that its producer id is never used again."""
+    """Returns a completed copy of the transaction with the highest possible epoch, which fences its producer id for
+    good.
+    """
     state = transaction.state
     if not state.is_at_rest:
         state = TransactionState.COMPLETE_COMMIT if transaction.is_commit else TransactionState.COMPLETE_ABORT

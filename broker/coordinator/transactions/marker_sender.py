@@ -168,13 +168,15 @@ class MarkerSender:
         self._local_entries: list[MarkerEntry] = []
         self._local_responses: set[asyncio.Future[MarkerErrors]] = set()
         self._waiting: list[MarkerEntry] = []
-        """The markers that wait for a retry, at which their leaders are looked up again."""
+        """The markers that are waiting for a retry. Each retry looks up the partitions' leaders again."""
         self._alarm: Alarm | None = None
         self._is_closed = False
 
     @property
     def waiting_count(self) -> int:
-        """The number of markers whose leader is not known, or has not written them."""
+        """The number of markers that are waiting for a retry, because their leader is unknown or failed to write
+        them.
+        """
         return len(self._waiting)
 
     def send(self, pending: PendingMarkers) -> None:
@@ -354,8 +356,7 @@ class _MarkerQueue:
     def take_if(self, condition: Callable[[MarkerEntry], bool]) -> list[MarkerEntry]:
         """Removes and returns the queued entries that meet a condition.
 
-        If all entries of the request in flight also meet the condition, that request is cancelled, because the broker
-        may never respond.
+        The request in flight is cancelled if all of its entries meet the condition too. Its broker may never respond.
         """
         taken = [entry for entry in self._queue if condition(entry)]
         if taken:

@@ -35,10 +35,10 @@ from storage.producer_entry import RECOVERY_MARKER_VERSION
 RETRY_S: Final = 0.05
 RETRY_MAX_S: Final = 1.0
 LATE_APPEND_S: Final = 30.0
-"""The delay before open transactions are checked a second time, after a coordinator's log has lost records.
+"""How long to wait before open transactions are checked a second time, after a coordinator's log has lost records.
 
-The first check can miss a transaction: an append that the coordinator allowed before the loss may still be waiting for
-a slow disk.
+The coordinator may have allowed an append just before the loss. If that append is still waiting for a slow disk, the
+first check misses its transaction.
 """
 ASKED_AT_ONCE: Final = 200
 

@@ -110,8 +110,7 @@ def _results(
 ) -> list[AddPartitionsToTxnResponse.AddPartitionsToTxnTopicResult]:
     """Groups the partitions' error codes by topic, for the response.
 
-    A topic that the request names without partitions is included too. Kafka leaves such a topic out if the request only
-    verifies.
+    A requested topic without partitions gets an empty entry. As in Kafka, it gets no entry in a `verify_only` request.
     """
     result = AddPartitionsToTxnResponse
     topics: dict[str, list[AddPartitionsToTxnResponse.AddPartitionsToTxnPartitionResult]]

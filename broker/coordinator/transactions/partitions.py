@@ -38,8 +38,10 @@ class Partitions(Protocol):
         ...
 
     def surviving_end(self, partition: TopicPartition) -> int:
-        """Returns the end offset that the partition's log had right after it last lost records, or 0 if it never lost
-        any. This broker must lead the partition."""
+        """Returns the offset at which the partition's log ended after its most recent loss of records.
+
+        Returns 0 if the log has never lost records. This broker must lead the partition.
+        """
         ...
 
     def partition_of(self, found: OpenTransaction) -> TopicPartition | None: ...
@@ -58,7 +60,10 @@ def check_until(
     check: Callable[[], ResultOrFuture[CheckResult]],
     accept: Callable[[CheckResult], bool],
 ) -> None:
-    """Repeats a check until `accept` returns True, which may be before this returns."""
+    """Runs `check` repeatedly, with pauses, until `accept` returns True for its result.
+
+    This function does not wait. But if the first result is available at once, `accept` is called before it returns.
+    """
 
     def on_result(result: CheckResult) -> None:
         if not accept(result):

@@ -91,7 +91,9 @@ class Transaction(msgspec.Struct, frozen=True, kw_only=True):
     client_version: int = 0
     """The transaction.version that the client has used."""
     last_commit: Commit | None = None
-    """Identifies the records of the last commit, in case a partition loses its marker. Kept until the next commit."""
+    """Says which records the last committed transaction included. A partition that has lost its commit marker needs
+    this to learn the outcome. It is kept until the next commit.
+    """
 
     @property
     def is_epoch_exhausted(self) -> bool:
@@ -133,7 +135,10 @@ def new_transaction(transactional_id: str, producer_id: int, timeout_ms: int, no
 
 
 def with_new_epoch(transaction: Transaction, epoch: int, last_epoch: int, timeout_ms: int, now_ms: int) -> Transaction:
-    """Returns the state after InitProducerId: in the next epoch, or in the same one if the response was lost."""
+    """Returns the state after an InitProducerId that keeps the producer id.
+
+    `epoch` is normally the next epoch. It is the current one if the producer retries after a lost response.
+    """
     assert transaction.state.is_at_rest and epoch in (transaction.epoch, transaction.epoch + 1) and epoch < EPOCH_MAX
     return replace(
         transaction,
@@ -185,10 +190,10 @@ def with_partitions(
 def prepare_end(
     transaction: Transaction, state: TransactionState, client_version: int, next_producer_id: int, now_ms: int
 ) -> Transaction:
-    """Returns the transaction in PREPARE_COMMIT or PREPARE_ABORT, a decision that cannot be taken back.
+    """Returns the transaction in PREPARE_COMMIT or PREPARE_ABORT. This decision cannot be taken back.
 
-    From version 2 on this also bumps the epoch, and a transaction without partitions can be aborted, because the client
-    may not know whether any were added.
+    Transaction version 2 changes two things. This step also bumps the epoch. And a transaction without partitions may
+    be aborted, because the client may not know whether any were added.
     """
     assert state.is_prepared and not transaction.state.is_prepared
     assert transaction.state is TransactionState.ONGOING or state is TransactionState.PREPARE_ABORT

@@ -73,7 +73,10 @@ class TransactionMarkers:
         return response
 
     def write_markers(self, markers: Sequence[PartitionMarker]) -> ResultOrFuture[MarkerErrors]:
-        """Writes markers, in order within each partition. The result follows when all are committed or have failed."""
+        """Writes transaction markers, and returns their error codes once each marker is replicated or has failed.
+
+        Markers for the same partition are written in the given order.
+        """
         writing = _MarkerWrites(self._timeout_ms)
         if len(markers) > APPENDS_PER_SLICE:
             return asyncio.get_running_loop().create_task(self._write_in_slices(markers, writing))

@@ -150,10 +150,8 @@ class TransactionShard:
         self._counters = counters
         self._refusals = refusals
         self._announced: dict[int, tuple[object, Transaction]] = {}
-        """A cache of the Transaction objects from which the last operation built its records, so replay need not
-        rebuild them.
-
-        The key is the `id()` of the record's value.
+        """The Transaction behind each record that the last operation built, keyed by the `id()` of the record's value.
+        Replay takes the Transaction from here instead of rebuilding it from the record.
         """
 
     # ---- replay
@@ -287,7 +285,7 @@ class TransactionShard:
     ) -> CoordinatorResult[ErrorCode]:
         """Adds partitions to a transaction.
 
-        The coordinator delays the reply until the previous completion is synced.
+        If the producer's previous transaction is still being synced to disk, the coordinator delays the reply.
         """
         if self.recovery.is_pending(transactional_id):
             return CoordinatorResult(_BUSY, saw=())
@@ -381,8 +379,10 @@ class TransactionShard:
         )
 
     def _as_far_as_marked(self, transactional_id: str) -> Transaction | None:
-        """Returns a transaction as Kafka describes it: while markers are being written, it lists only the partitions
-        that still lack their marker."""
+        """Returns the state of a transactional id, for describing it to clients.
+
+        While markers are being written, the result lists only the partitions that still lack a marker, as in Kafka.
+        """
         transaction = self.transactions.get(transactional_id)
         pending = self.completing.get(transactional_id)
         if transaction is None or pending is None or not transaction.state.is_prepared:
@@ -515,7 +515,10 @@ class TransactionShard:
         )
 
     def _abort_timed_out(self, transactional_ids: deque[str], now_ms: int) -> CoordinatorResult[None]:
-        """Aborts the timed-out transactions in one slice of the ids, and leaves the rest to a later loop iteration."""
+        """Takes some ids from the queue, and aborts their transactions if they have timed out.
+
+        The rest of the queue is handled in later loop iterations.
+        """
         aborts: list[Transaction] = []
         for transactional_id in _slice(transactional_ids):
             transaction = self.transactions.get(transactional_id)
@@ -570,12 +573,12 @@ class TransactionShard:
 
 
 def _reply_from_memory(transactional_id: str, reply: T, errors: Iterable[ErrorCode]) -> CoordinatorResult[T]:
-    """Builds the result for a reply that writes no record. If the reply has an error that is fatal for the producer, it
-    is sent only after this broker has confirmed that it is still the leader.
+    """Builds the result of an operation that writes no record.
 
-    A coordinator whose disk hangs, or that is cut off from the network, does not learn that it has been replaced. A
-    producer's partitions are then added at the new coordinator, while the producer still sends EndTxn to the old one.
-    Kafka's old coordinator responds with a fatal error, which stops the application.
+    If one of `errors` is fatal for the producer, this broker first confirms that it is still the coordinator. A broker
+    with a hanging disk or without a network may have been replaced without knowing it. The producer's partitions are
+    then added at the new coordinator, but its EndTxn still reaches the old one. In Kafka, the old coordinator responds
+    with a fatal error, which stops the application.
     """
     return CoordinatorResult(reply, saw=(transactional_id,), checks_leadership=not _NOT_FATAL.issuperset(errors))
 

@@ -84,7 +84,8 @@ class TransactionVerifier:
     ) -> _PendingVerifications:
         """Starts a verification in each partition's log.
 
-        It first waits for any write to a slow directory, because that write uses the producer state.
+        If a write to a log is still in progress on a slow disk, this waits for it first. Both the write and the
+        verification use the log's producer state.
         """
         begun = _PendingVerifications(transaction, operation)
         for partition, sequence in sequences.items():
@@ -117,7 +118,8 @@ class TransactionVerifier:
     ) -> VerificationResult:
         """Asks the coordinator to verify the partitions. With `asks_again`, it retries on CONCURRENT_TRANSACTIONS.
 
-        `requested` is the first attempt with its response, if that was already sent.
+        If the caller has already sent the first request, it passes that attempt and its pending response as
+        `requested`.
         """
         config = self._config()
         timeout_s = min(config.add_partitions_to_txn_retry_backoff_max_ms, config.request_timeout_ms) / 1000

@@ -68,10 +68,11 @@ class ClassicGroup:
     previous_state: GroupState = GroupState.DEAD
     generation_id: int = 0
     member_epochs: dict[str, int] = field(default_factory=dict)
-    """After a downgrade from a consumer group: the generation that each member last received, by member id.
+    """The generation that each member last received, by member id. It is set after a downgrade from a consumer group,
+    when a member's generation may be older than the group's.
 
-    That generation may be older than the group's, and is accepted until the next rebalance. Kafka rejects it, which
-    costs the member its partitions and its open transaction.
+    The older generation is accepted until the next rebalance. Kafka rejects it, so the member loses its partitions and
+    its open transaction.
     """
     protocol_type: str | None = None
     protocol_name: str | None = None
@@ -96,23 +97,25 @@ class ClassicGroup:
     It is None if they are unknown, because the members are not consumers or a member's metadata cannot be parsed.
     """
     checked_sizes: dict[str, int] = field(default_factory=dict)
-    """For each subscribed topic, the partition count when the assignment was last checked. Partitions beyond that count
-    are new, and may need a rebalance (growth_rebalances.py)."""
-    may_lack_leader: bool = False
-    """Whether the member that leads the group may not have been told that it is the leader. No member watches for new
-    partitions then.
+    """The partition count of each subscribed topic when the assignment was last checked.
 
-    The flag is not stored, so after a reload the leader is assumed to know its role.
+    Partitions that were added since then may need a rebalance (growth_rebalances.py).
+    """
+    may_lack_leader: bool = False
+    """Whether the group's leader may be unaware that it is the leader. If so, no member watches for new partitions.
+
+    This flag is not stored. After a reload, the leader is assumed to know its role.
     """
     has_new_member: bool = False
     """Whether a member has joined since the initial rebalance was last delayed."""
     awaits_resets: bool = False
-    """Whether the join phase is extended after all members have joined, so that the members can finish resetting their
-    offsets (`auto.offset.reset`)."""
+    """Whether the join phase continues for a while after all members have joined. This gives the members time to finish
+    resetting their offsets (`auto.offset.reset`).
+    """
     outdated_reason: str | None = None
-    """Why the current assignment is outdated, or None if it is not.
+    """Why the group needs a new assignment after a static member has rejoined, or None if it needs none.
 
-    This is set when a static member rejoins. The rebalance begins once that member's new id is committed to the log.
+    The rebalance begins once that member's new id is committed to the log.
     """
     last_rebalance: tuple[int, str] | None = None
     """The time and reason of the last rebalance on this coordinator, for diagnostics."""
@@ -182,10 +185,10 @@ class ClassicGroup:
 
     @property
     def is_rebalance_due(self) -> bool:
-        """Whether the group needs a rebalance, because its downgrade from a consumer group left partitions unassigned.
+        """Whether the group must rebalance because it was downgraded from a consumer group with unassigned partitions.
 
-        The group's record has no field for this flag, so a record without a state timestamp stands for it. Kafka stores
-        such a group as stable. After a failover, the partitions then have no consumer until a member joins or leaves.
+        The group's record has no field for this, so it is stored as a missing state timestamp. Kafka does not store it
+        at all. After a failover in Kafka, those partitions stay unassigned until a member joins or leaves.
         """
         return self.state is GroupState.STABLE and self.is_consumer_group and self.current_state_timestamp_ms is None
 
@@ -219,11 +222,11 @@ class ClassicGroup:
         return self.is_consumer_group and self.subscribed_topics is not None and self.state is GroupState.STABLE
 
     def retained_since_ms(self, commit_timestamp_ms: int) -> int:
-        """Returns the time from which an offset's retention counts: its commit, or the moment when the group became
-        empty, whichever is later.
+        """Returns when the retention period of an offset begins.
 
-        Kafka uses only the moment when the group became empty. So it deletes recent commits of consumers that have
-        switched to `assign`.
+        That is the commit time, or the time when the group became empty, whichever is later. Kafka uses only the time
+        when the group became empty. So Kafka deletes the recent commits of consumers that have switched from
+        `subscribe` to `assign`.
         """
         if self.is_empty and self.protocol_type is not None and self.current_state_timestamp_ms is not None:
             return max(commit_timestamp_ms, self.current_state_timestamp_ms)
@@ -274,10 +277,10 @@ class ClassicGroup:
             raise ApiError(ErrorCode.REBALANCE_IN_PROGRESS)
 
     def check_commit_in_transaction(self, member: MemberIdentity, partitions: Iterable[TopicPartition]) -> None:
-        """Checks that the sender may commit offsets in a transaction. Raises ApiError if not.
+        """Raises ApiError if the sender may not commit offsets in a transaction.
 
-        A request without a member id is accepted, because versions before 3 cannot carry one. A rebalance in progress
-        is no obstacle: a generation's transactions may commit until the next generation begins.
+        A request without a member id is accepted, because versions before 3 have no such field. Commits are also
+        accepted during a rebalance, until the next generation begins.
         """
         is_member = member.epoch >= 0 or bool(member.member_id) or member.group_instance_id is not None
         if is_member and not (member.epoch < 0 and self.is_empty):

@@ -93,9 +93,10 @@ class GrowthRebalances:
         return NOTHING
 
     def on_opened(self, group: ClassicGroup) -> None:
-        """Starts watching a group that was just loaded or downgraded.
+        """Starts watching a group for new partitions, after the group was loaded or downgraded.
 
-        In each topic, the partitions above the highest assigned one are treated as new.
+        Partitions above the highest assigned one count as new. For example, if partitions 0-3 of a topic are assigned,
+        partition 4 is new.
         """
         assigned = _find_assigned(group) if group.subscribed_topics else None
         if assigned is not None:
@@ -145,9 +146,10 @@ class GrowthRebalances:
         return self._rebalances.prepare_rebalance(group, reason, now_ms)
 
     def _find_unassigned(self, group: ClassicGroup, assigned: Mapping[str, set[int]]) -> TopicPartition | None:
-        """Returns the first new partition that no member owns.
+        """Returns the first newly added partition that is not assigned to any member, or None.
 
-        A partition that a member still owned when it joined is skipped: a cooperative rebalance is moving it.
+        Partitions that a member reported as owned in its JoinGroup are skipped. They are unassigned only because a
+        cooperative rebalance is moving them.
         """
         moving = owned_partitions(each.metadata(group.protocol_name or "") for each in group.members.values())
         for name, size in sorted(group.checked_sizes.items()):
@@ -162,14 +164,15 @@ class GrowthRebalances:
     def _protect_positions(
         self, wait: _Wait, assigned: Mapping[str, set[int]], now_ms: int
     ) -> CoordinatorResult[None] | None:
-        """Delays a rebalance while some assigned partitions have no committed offset. Returns None once the group may
-        rebalance.
+        """Delays a rebalance until the assigned partitions have committed offsets, or until a timeout.
 
-        A rebalance would reset the members' positions in those partitions. For an empty partition, this method commits
-        the start offset. For a partition with records, it waits for the group's own commit.
+        Returns None when the group may rebalance. Otherwise returns a result with any offsets to commit.
 
-        Nothing is committed for a group that has never committed itself, because that group would rewind to these
-        offsets at every restart.
+        In a partition without a committed offset, a rebalance would reset the member's position. If such a partition is
+        empty, this method commits its start offset. If it has records, this method waits for the group to commit.
+
+        A group that has never committed is not delayed and gets no commits. It would rewind to those offsets at every
+        restart.
         """
         group, uncommitted = wait.group, self._uncommitted
         if group.protocol_name == COOPERATIVE_ASSIGNOR or not uncommitted.has_commits(group.group_id):

@@ -107,11 +107,10 @@ class ClassicMember:
 
     @property
     def has_satisfied_heartbeat(self) -> bool:
-        """Whether the member counts as alive without heartbeats, because it is waiting for a JoinGroup or SyncGroup
-        response.
+        """Whether the member needs no heartbeats now, because it is waiting for a JoinGroup or SyncGroup response.
 
-        This is never true for a new member. A new member does not know its id yet, so a retry would join under another
-        id, and the first id must be able to time out.
+        This is always False for a new member, which does not know its id yet. If its client retries the JoinGroup, it
+        gets a second id, so the first id must be able to time out.
         """
         return not self.is_new and (self.awaiting_join is not None or self.awaiting_sync is not None)
 
@@ -149,10 +148,10 @@ def shares_protocol(names: Iterable[str], others: Collection[Collection[str]]) -
 
 
 def validates_positions(metadata: bytes | None) -> bool:
-    """Whether the consumer that sent this subscription checks its positions against leader epochs (KIP-320).
+    """Whether a consumer detects log truncation by itself, using leader epochs (KIP-320).
 
-    No field says so, so the subscription's version is used instead. Java, librdkafka and franz-go send version 3, and
-    do check. Sarama sends at most version 2, and does not check.
+    `metadata` is the consumer's subscription. It has no field for this ability, so its version serves as a hint. Java,
+    librdkafka and franz-go send version 3 and detect truncation. Sarama sends at most version 2 and does not.
     """
     return metadata is not None and len(metadata) >= _VERSION.size and _VERSION.unpack_from(metadata)[0] >= 3
 

@@ -111,8 +111,8 @@ class Membership:
     ) -> CoordinatorResult[None]:
         """Creates a group for its first JoinGroup.
 
-        As in Kafka, the group exists once its first record is written, even if this member is rejected. If an empty
-        group of another type has the same id, `replaced` holds the tombstones that delete it.
+        As in Kafka, the group is created even if the member is rejected. The group id may already belong to an empty
+        group of another type. In that case, `replaced` holds the tombstones that delete the old group.
         """
         group = ClassicGroup(request.group_id, now_ms)
         self._groups[request.group_id] = group
@@ -192,9 +192,9 @@ class Membership:
     ) -> CoordinatorResult[None]:
         """Starts or continues a rebalance for a member that has just been given an id.
 
-        If the log has this static member under an old id, the new id is written to the log before it is sent to the
-        member. Otherwise, if the coordinator failed over during the rebalance, the new coordinator would know only the
-        old id, and would fence the member. That happens in Kafka.
+        A restarted static member is still in the log under its old id. Its new id is therefore committed to the log
+        before the member receives it. Kafka skips this step. So after a failover during the rebalance, Kafka's new
+        coordinator knows only the old id, and fences the member.
         """
         record = renaming_record(group, member, self._settings.group_value_version)
         if record is None:
@@ -446,10 +446,10 @@ class Membership:
 
 
 def _is_compatible(group: ClassicGroup, sender: ClassicMember | None, request: JoinGroupRequest) -> bool | None:
-    """Whether the JoinGroup request shares a protocol with all other members. Returns None if that cannot be decided,
-    because some members' protocols are unknown.
+    """Whether the JoinGroup request lists a protocol that all other members support.
 
-    The sender's earlier protocols do not count, because the request replaces them.
+    Returns None if the answer depends on members whose protocols are not all known. If `sender` is already a member,
+    its old protocols are ignored, because the request replaces them.
     """
     names = [each.name for each in request.protocols]
     if group.supports(request.protocol_type, names):

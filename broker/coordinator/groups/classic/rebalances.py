@@ -128,12 +128,11 @@ class ClassicRebalancer:
     def reload_offsets(self, group: ClassicGroup, reason: str, now_ms: int) -> CoordinatorResult[None]:
         """Starts a rebalance so that members with invalid positions read the committed offsets again.
 
-        The members may be in the middle of an offset reset (`auto.offset.reset`). librdkafka retries a reset that a
-        rebalance has interrupted. If the retry comes after the member has its partitions back, the member skips to the
-        end of the log. So the join phase is extended until the resets are over.
+        The join phase is extended so that the members can finish any offset reset (`auto.offset.reset`). Otherwise
+        librdkafka may retry an interrupted reset after the rebalance, and skip to the end of the log.
 
-        The phase is not extended if some partition has no committed offset. Such a partition starts at the log's end,
-        so the group would miss the records produced during the wait.
+        There is no extension if a partition lacks a committed offset. The group starts reading that partition at its
+        end, so it would miss the records produced during the extra wait.
         """
         group.awaits_resets = True
         return self.prepare_rebalance(group, reason, now_ms)
@@ -162,7 +161,11 @@ class ClassicRebalancer:
         return NOTHING
 
     def maybe_complete_join(self, group: ClassicGroup, now_ms: int) -> CoordinatorResult[None]:
-        """Ends the join phase if all members have joined. The initial rebalance always waits for its delay."""
+        """Ends the join phase if all members have joined.
+
+        This does not apply to the first rebalance of an empty group, which always waits for the initial rebalance
+        delay.
+        """
         if group.previous_state is GroupState.EMPTY:
             return NOTHING
         return self._complete_join_if_all_joined(group, now_ms)
@@ -220,9 +223,10 @@ class ClassicRebalancer:
             logger.info("group %s: %s have not rejoined and are removed", group.group_id, ", ".join(absent))
 
     def _record_empty(self, group: ClassicGroup) -> CoordinatorResult[None]:
-        """Stores that the group is empty and since when, which determines when its offsets expire.
+        """Writes a record that says that the group is empty, and since when. Offset expiry is based on that time.
 
-        Until that is stored, a failover would bring back the previous generation, whose members would have to time out.
+        A failed write is retried. Without the record, a new coordinator would load the previous members, and wait for
+        them to time out.
         """
         generation_id = group.generation_id
         logger.info("group %s: generation %d is empty", group.group_id, generation_id)

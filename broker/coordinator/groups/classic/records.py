@@ -44,10 +44,10 @@ def group_metadata_record(group: ClassicGroup, assignments: Mapping[str, bytes],
 
 
 def replacement_record(group: ClassicGroup, version: int) -> CoordinatorRecord:
-    """Makes the record of a stable group in which a static member has a new id.
+    """Returns the group record to write after a static member of a stable group has got a new id.
 
-    If the assignment is outdated, the record keeps the old subscriptions of the static members. After a failover, the
-    new coordinator can then still detect that a subscription has changed.
+    If the group still needs a rebalance (`outdated_reason`), the record keeps the static members' old subscriptions. If
+    the coordinator fails before that rebalance, its successor can still see that a subscription has changed.
     """
     record = group_metadata_record(group, {each.member_id: each.assignment for each in group.members.values()}, version)
     if group.outdated_reason is not None and group.stored is not None:
@@ -60,7 +60,10 @@ def replacement_record(group: ClassicGroup, version: int) -> CoordinatorRecord:
 
 
 def renaming_record(group: ClassicGroup, member: ClassicMember, version: int) -> CoordinatorRecord | None:
-    """Returns the stored group record with a static member's id replaced; None if the record lacks that member."""
+    """Returns a copy of the group's stored record, in which a static member has its new member id.
+
+    Returns None if the stored record has no member with the same instance id.
+    """
     stored, instance_id = group.stored, member.group_instance_id
     if stored is None or instance_id is None:
         return None

@@ -73,11 +73,12 @@ class ClassicMembers:
         self._check_protocols(group, request)
 
     def _check_protocols(self, group: ConsumerGroup, request: JoinGroupRequest) -> None:
-        """Raises ApiError unless the JoinGroup shares a protocol with all other classic members. A later downgrade to a
-        classic group needs such a common protocol.
+        """Raises ApiError unless the JoinGroup lists a protocol that all other classic members support.
 
-        If the answer depends on members whose protocols are not all known, the error is retriable, and those members
-        are told to rejoin so that they send their protocols.
+        The group needs a common protocol in case it is later downgraded to a classic group.
+
+        The coordinator may not know all protocols of some members. If the answer depends on them, the error is
+        retriable. Those members are then told to rejoin, which makes them send their protocols.
         """
         names = [each.name for each in request.protocols]
         if any(group.classic_protocols.get(name, 0) == group.classic_count for name in names):
@@ -147,10 +148,10 @@ class ClassicMembers:
     def _downgrade(
         self, group: ConsumerGroup, change: MemberUpdate, others: list[ConsumerMember], reply: JoinReply, now_ms: int
     ) -> CoordinatorResult[None]:
-        """Converts the group to a classic group, when its last consumer-protocol member rejoins with the classic
-        protocol.
+        """Converts a consumer group to a classic group, because all its members now use the classic protocol.
 
-        Only a static member can do that. If all members already have their target assignment, no rebalance is needed.
+        This handles the case where the last consumer-protocol member is a static member that restarts with the classic
+        protocol. If all members already have their target assignment, no rebalance is needed.
         """
         assert change.present is not None
         is_stable = not (change.has_new_topics or change.has_new_pattern or self._is_assignment_stale(group)) and all(
@@ -174,10 +175,11 @@ class ClassicMembers:
     def _member(
         self, group: ConsumerGroup, member_id: str, request: JoinGroupRequest, new: list[CoordinatorRecord]
     ) -> tuple[ConsumerMember, ConsumerMember | None]:
-        """Finds or creates the sender of a JoinGroup.
+        """Finds or creates the member that sent a JoinGroup. Returns (member, stored).
 
-        Returns a pair: the member's state before this request, and the group's stored member for this sender (None if
-        the sender is new). For a restarted static member, the first has the new id and the second has the old id.
+        `member` is the state to which the request's changes will be applied. `stored` is the member that the group has
+        now, or None if the sender is new. For a restarted static member, `member` has the new member id and `stored`
+        has the old one.
         """
         instance_id = request.group_instance_id
         holder = None if instance_id is None else group.static_member(instance_id)
@@ -234,10 +236,10 @@ class ClassicMembers:
         return CoordinatorResult(HeartbeatResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS), saw=())
 
     def _needs_assignment(self, group: ConsumerGroup) -> bool:
-        """Whether a new assignment is due in a group that has only classic members.
+        """Whether the group has only classic members, and its assignment is out of date.
 
-        Normally a heartbeat of the consumer protocol triggers the assignment, but classic members send none. In such a
-        group, Kafka leaves new partitions unassigned until a member joins.
+        Normally a consumer-protocol heartbeat triggers a new assignment, but classic members send no such heartbeats.
+        So in Kafka, new partitions stay unassigned in such a group until a member joins.
         """
         return group.classic_count == len(group.members) and self._is_assignment_stale(group)
 

@@ -62,9 +62,8 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         self.has_partition_metadata = False
         """Whether the log has a partition metadata record for this group, as Apache Kafka before 4.1 wrote."""
         self.resetting_until_ms: dict[str, int] = {}
-        """For each deleted topic, the time until which members may still be resetting their offsets in it.
-
-        It is kept only in memory. See stale_commits.py.
+        """Maps the name of a deleted topic to a time. Until that time, members may still be resetting their offsets in
+        the topic (stale_commits.py). Kept only in memory.
         """
 
     # ---- records
@@ -155,9 +154,10 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         return member.topics | self.patterns.get(member.pattern, NOT_RESOLVED).topics
 
     def has_all_protocols(self, member: ConsumerMember) -> bool:
-        """Whether all protocols of a classic member are known. The log of a classic group stores only the protocol that
-        the group chose. So if the group was loaded from the log and then upgraded, the member's other protocols may be
-        unknown.
+        """Whether the coordinator knows every protocol that a classic member supports.
+
+        A classic group's record stores only the one protocol that the group chose. A member that was loaded from such a
+        record may support other protocols too.
         """
         return len(member.classic_protocol_names) != 1 or member.member_id in self.with_all_protocols
 
@@ -205,10 +205,10 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         return back
 
     def described(self) -> DescribeGroupsResponse.DescribedGroup | None:
-        """Returns the group's DescribeGroups entry if the consumer protocol is disabled, otherwise None.
+        """Returns the group's entry for DescribeGroups, or None if ConsumerGroupDescribe must be used instead.
 
-        Kafka describes a consumer group only through ConsumerGroupDescribe, so tools would not show the group at all
-        while that API is disabled.
+        Kafka always requires ConsumerGroupDescribe. But that API is unavailable while the consumer protocol is
+        disabled, and tools could then not show the group at all. So in that case this returns an entry.
         """
         if self._settings.serves_consumer_protocol():
             return None
@@ -253,7 +253,10 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
 
 
 def _is_same_subscription(gone: Collection[ConsumerMember], come: ConsumerMember, group: ConsumerGroup) -> bool:
-    """Whether the subscribed topics are sure to stay the same when `gone` leave and `come` joins."""
+    """Whether the group certainly keeps the same topics if the members in `gone` leave and the member `come` joins.
+
+    This is a quick check, so False means only that the topics may change.
+    """
     if not gone:
         return not come.pattern and come.topics <= group.subscribers.keys()
     return all((member.topics, member.pattern) == (come.topics, come.pattern) for member in gone)

@@ -87,10 +87,10 @@ def upgrade_group(
 
 
 def _is_complete(group: ConsumerGroup, topics: TopicMetadataCache) -> bool:
-    """Whether each subscribed partition is assigned to a member that subscribes to it.
+    """Whether every partition of the group's topics is assigned to a member that subscribes to that topic.
 
-    Kafka assumes this without checking. But the group epoch is not bumped when a static member switches protocol, so a
-    partition that was added shortly before the switch would stay unassigned.
+    Kafka assumes this when it upgrades a group. But a partition may have been added just before a static member
+    switches protocol. That switch does not bump the group epoch, so the partition would stay unassigned.
     """
     read: dict[Uuid, set[int]] = {}
     for member in group.members.values():
@@ -156,8 +156,8 @@ def downgrade_records(
 ) -> list[CoordinatorRecord]:
     """Returns the records that replace a consumer group with a classic group of these members.
 
-    `stable_ms` is the time at which the classic group becomes stable. With None, the group is stored as needing a
-    rebalance (see `ClassicGroup.is_rebalance_due`).
+    If the classic group needs no rebalance, pass the current time as `stable_ms`. Pass None to store it as needing one
+    (see `ClassicGroup.is_rebalance_due`).
     """
     classic = ClassicGroup(group.group_id, 0)
     classic.generation_id, classic.current_state_timestamp_ms = group.epoch, stable_ms

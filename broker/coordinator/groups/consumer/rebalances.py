@@ -31,7 +31,9 @@ class MemberUpdate(NamedTuple):
     """A member before and after the changes in its request."""
 
     before: ConsumerMember
-    """The member before the request: blank if it is new, or the old member's state if it replaces one."""
+    """The member's state before the request. A new member starts blank. A restarted static member starts with the state
+    of its predecessor.
+    """
     after: ConsumerMember
     present: ConsumerMember | None
     """The member that the group has stored for the sender, possibly under an old id. None for a new member."""
@@ -101,9 +103,10 @@ class ConsumerRebalancer:
         )
 
     def _next_epoch(self, group: ConsumerGroup, change: MemberUpdate, now_ms: int, new: list[CoordinatorRecord]) -> int:
-        """Returns the group epoch, bumping it if the subscriptions, the preferred assignor or the topics changed.
+        """Returns the group epoch, bumping it if the subscriptions, the preferred assignor or the topics have changed.
 
-        For a new pattern, the bump happens later, once its topics are resolved.
+        A subscription to a new regular expression does not bump the epoch yet. That happens once the matching topics
+        have been found.
         """
         present, after = change.present, change.after
         names = group.topics_after(() if present is None else (present,), after)

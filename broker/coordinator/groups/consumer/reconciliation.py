@@ -94,7 +94,11 @@ def _next(
 
 
 def _without_unsubscribed(member: ConsumerMember, reported: Reported, subscribed: Collection[Uuid]) -> ConsumerMember:
-    """Takes away a member's partitions in topics that it no longer subscribes to, without waiting for a new target."""
+    """Returns the member without the partitions of topics that it has unsubscribed from.
+
+    This takes effect at once, before a new target assignment is computed. If the member still holds such partitions, it
+    must revoke them.
+    """
     kept, given_up = _split(member.assigned, lambda topic_id, _: topic_id in subscribed)
     if not given_up:
         return member

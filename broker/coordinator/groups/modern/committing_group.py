@@ -94,8 +94,8 @@ class CommittingGroup(GroupWithEpochs[E, T]):
     def _check_epoch_of_commit(self, member: E, epoch: int, partitions: Iterable[TopicPartition]) -> None:
         """Raises ApiError if a commit's member epoch is stale.
 
-        An older epoch is accepted for partitions that the member has owned ever since that epoch, because the member
-        may not have received its new epoch yet.
+        The member may not have received its new epoch yet. So an older epoch is accepted if the member has owned all
+        the committed partitions since that epoch.
         """
         if epoch == member.epoch:
             return

@@ -95,7 +95,7 @@ class MemberSessions(Generic[G, E]):
         return CoordinatorResult(reply, new, saw=(group_id,), on_done=on_done)
 
     def _reopen(self, group_id: str, members: Collection[E]) -> None:
-        """Restarts the deadlines of members whose removal could not be appended."""
+        """Restarts the session timers of members that stay in the group because writing their removal has failed."""
         group = self._groups.get(group_id)
         for member in members:
             if group is not None and member.member_id in group.members:

@@ -34,7 +34,7 @@ class TopicMetadataCache:
     def __init__(self, image: Callable[[], MetadataImage]) -> None:
         self._image = image
         self._metadata: dict[str, TopicMetadata] = {}
-        """Cached metadata by topic name. An entry is valid while the image has the same topic."""
+        """Cached metadata by topic name. An entry is recomputed when its topic changes in the metadata image."""
         self.created_offset = -1
         """The metadata offset at which a topic was last created."""
 

@@ -150,7 +150,8 @@ class _Heartbeat:
     def _may_assign(self, member: ShareMember) -> bool:
         """Whether a new target assignment may be computed now.
 
-        Assignments must be the assignment interval apart, but a group's first assignment never waits.
+        Normally the assignment interval must have passed since the last one. A group that has no partitions assigned
+        yet need not wait.
         """
         group = self._group
         is_first = not group.covered and bool(_assignable(group, member.topics, self._groups.topics))

@@ -133,8 +133,8 @@ class ShareRequests:
     async def read_batches(self, summaries: Results) -> Results:
         """Reads the full share state of each partition in `summaries`.
 
-        Each read passes the leader epoch from the partition's summary, because a read with a newer epoch would store
-        that epoch and fence the partition's leader.
+        A read must name a leader epoch, and uses the one from the summary. The share coordinator would store any newer
+        epoch, and so fence the partition's leader.
         """
         return await self._call({key: Read(summary.leader_epoch) for key, summary in summaries.items()})
 

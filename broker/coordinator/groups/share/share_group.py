@@ -99,11 +99,11 @@ class ShareGroup(ModernGroup[ShareMember]):
             raise ApiError(ErrorCode.NON_EMPTY_GROUP)
 
     def deletion(self) -> list[CoordinatorRecord]:
-        """Returns the group's tombstones. Raises ApiError if it has members, or still has share state.
+        """Returns the group's tombstones. Raises ApiError if the group has members, or still has share state.
 
-        `ShareRequests.delete_group` deletes the state first, because a new group with this name would find it. That
-        step is skipped if the request arrives while the shard is loading. The client then gets the error from here, and
-        must retry.
+        The share state must be deleted first, or a new group with the same name would inherit it.
+        `ShareRequests.delete_group` does that, except while the shard is loading. In that case the client gets the
+        error from this method, and must retry.
         """
         self.check_empty()
         if self.tracked.topic_ids:

@@ -109,10 +109,10 @@ class ShareGroups(ModernGroups[ShareGroup, DescribedGroup]):
         self.initialize_added_partitions()
 
     def initialize_added_partitions(self, delay_ms: int = 0) -> None:
-        """Initializes share state for partitions added to known topics, even in groups without members.
+        """Initializes share state for newly added partitions of the topics that share groups already read.
 
-        Kafka waits for a heartbeat. Until then, records in the new partitions do not count as lag, so an autoscaler
-        would never start a worker for them.
+        This includes groups without members. Kafka waits for a member's heartbeat, and until then records in the new
+        partitions do not count as lag. So an autoscaler would never start a worker for them.
         """
 
         def check(now_ms: int) -> CoordinatorResult[None]:

@@ -32,7 +32,8 @@ def lacks_state(tracked: StatePartitionMetadata, names: Iterable[str], image: To
 def begin_initializing(groups: ShareGroups, group_id: str) -> CoordinatorResult[Calls]:
     """Returns an Initialize call for each partition of the group that may lack share state.
 
-    After the shard has been loaded, every partition is suspect until it has been verified once.
+    After the shard is loaded, the group's record of initialized partitions is not trusted. So all partitions get a call
+    until they have been verified once.
     """
     group, image = groups.group(group_id), groups.topics.image
     initialized = group.tracked.only(image.by_id).initialized

@@ -128,7 +128,10 @@ class StreamsHeartbeats:
     def _member(
         self, group: StreamsGroup, request: Request, reported: Tasks | None, new: list[CoordinatorRecord]
     ) -> tuple[str, StreamsMember]:
-        """Returns the id under which the group knows the member, and the member as it was before this request."""
+        """Finds or creates the member that sent a heartbeat. Returns (stored member id, state before this request).
+
+        For a restarted static member, the stored id is the old one, and the state already has the new id.
+        """
         member_id, instance_id = request.member_id, request.instance_id
         if request.member_epoch != JOINING_EPOCH:
             member = group.checked_member(member_id, instance_id)
@@ -155,7 +158,10 @@ class StreamsHeartbeats:
     def _reconcile(
         self, at: RebalanceContext, step: _MemberUpdate, reported: Tasks | None, new: list[CoordinatorRecord]
     ) -> tuple[StreamsMember, Status | None]:
-        """Moves a member towards its target, and returns it with the reason for any delay. Appends records to `new`."""
+        """Moves a member towards its target assignment, and appends the resulting records to `new`.
+
+        Returns the updated member, and a status that says why the next assignment is delayed (None if it is not).
+        """
         group, (known_as, before, after) = at.group, step
         if after != before:
             new.append(records.member_record(group.group_id, after))
@@ -249,8 +255,8 @@ def _reason(group: StreamsGroup, step: _MemberUpdate) -> str | None:
 def _may_have_missed(request: Request, step: _MemberUpdate, reported: Tasks | None) -> bool:
     """Whether a member may have missed the response with its tasks, so that they must be sent again.
 
-    Kafka sends an assignment only once, so a member that misses it keeps its old tasks. Even a member that reports the
-    right tasks may have missed it, and may still be starting a task from its old assignment.
+    Kafka sends an assignment only once, so a member that misses it keeps its old tasks. A correct task list in the
+    heartbeat does not prove that the response arrived. The member may still be starting a task from its old assignment.
     """
     _, before, member = step
     if reported is None or request.member_epoch > member.previous_epoch:

@@ -67,8 +67,9 @@ def layout_of(topology: Topology, existing: Mapping[str, int]) -> TopologyLayout
 def _layout(topology: Topology, existing: Mapping[str, int], *, joins_follow_others: bool) -> TopologyLayout:
     """Computes a topology's layout, or raises `_MismatchError`.
 
-    With `joins_follow_others`, a join's partition count depends on all repartition topics with an explicit count, as in
-    Kafka. Otherwise it depends only on the topics that the join reads.
+    `joins_follow_others` matters for a join that reads only repartition topics. If it is True, the join takes its
+    partition count from all repartition topics that have an explicit count, as in Kafka. If it is False, only the
+    join's own topics are considered.
     """
     subtopologies = topology.subtopologies.values()
     repartitioned = [topic for each in subtopologies for topic in each.repartition_source_topics]
@@ -128,8 +129,8 @@ def _copartition_groups(subtopologies: Collection[Subtopology]) -> Iterator[set[
 def _common_count(group: set[str], internal: set[str], fixed: Collection[str], counts: Mapping[str, int]) -> int:
     """Returns the partition count that all topics of a copartition group must have.
 
-    This is the count of the group's source topics. If the group has no source topic, it is the count of the repartition
-    topics in `fixed`. If `fixed` is empty too, it is the highest count in the group.
+    If the group has source topics, they determine the count. Otherwise the repartition topics with an explicit count
+    (`fixed`) determine it. If there are none of those either, the highest count in the group is used.
     """
     deciding = group - internal or fixed
     if not deciding:

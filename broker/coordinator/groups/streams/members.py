@@ -31,7 +31,7 @@ class StreamsMember(MemberWithEpoch, frozen=True, kw_only=True):
 
     @property
     def placement(self) -> tuple[object, ...]:
-        """The fields that an assignment may depend on."""
+        """The member's properties that may influence which tasks it is assigned."""
         return self.topology_epoch, self.rack_id, self.tags, self.process_id
 
 

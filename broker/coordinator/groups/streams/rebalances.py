@@ -89,7 +89,7 @@ class StreamsRebalancer:
         return value.epoch
 
     def delay(self, at: RebalanceContext, epoch: int) -> Status | None:
-        """Returns the reason why the assignment for the epoch has to wait, if it has to."""
+        """Returns a status that says why the assignment for `epoch` must wait, or None if it need not wait."""
         group = at.group
         if group.is_empty and not group.is_delayed and at.settings.initial_rebalance_delay_ms:
             group.is_delayed = True

@@ -100,8 +100,11 @@ def _taking(member: StreamsMember, target: TargetAssignment, others: OtherOwners
 
 
 def _with_awaited(granted: Tasks, has: Tasks, wanted: Tasks) -> Tasks:
-    """Returns `granted` plus some standby and warm-up tasks that the member may keep for now: those that it is waiting
-    to run as active tasks."""
+    """Returns `granted`, extended with the standby and warm-up tasks that the member may keep for now.
+
+    A member keeps such a task while it waits to get the same task as an active one. `has` is what the member holds, and
+    `wanted` is its target assignment.
+    """
     awaited = wanted.active - granted.active
     return Tasks(granted.active, granted.standby | (has.standby & awaited), granted.warmup | (has.warmup & awaited))
 

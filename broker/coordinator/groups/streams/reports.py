@@ -99,7 +99,8 @@ def reported_tasks(request: Request) -> Tasks | None:
 def check_epoch(member: StreamsMember, epoch: int, reported: Tasks | None) -> None:
     """Raises FENCED_MEMBER_EPOCH unless `epoch` is the member's current one.
 
-    The previous epoch is accepted if the member holds only its assigned tasks, as a response may have been lost.
+    The member may have missed the response with its new epoch. So its previous epoch is accepted too, provided that it
+    reports only tasks that are still assigned to it.
     """
     if epoch == member.epoch:
         return
@@ -116,7 +117,8 @@ def check_epoch(member: StreamsMember, epoch: int, reported: Tasks | None) -> No
 def check_tasks(reported: Tasks, member: StreamsMember, layout: TopologyLayout) -> None:
     """Raises ApiError if a member reports a task that does not exist in the topology.
 
-    Tasks that are assigned to the member, or that it is revoking, are accepted, because their topic may have shrunk.
+    The member's assigned tasks, and those that it is revoking, are not checked. They may be from a time when their
+    topic had more partitions.
     """
     for name, partition in sorted(reported.in_any_role - member.assigned.in_any_role - member.revoking.in_any_role):
         count = layout.task_counts.get(name)

@@ -29,6 +29,9 @@ class Status(NamedTuple):
 
 
 def some_of(names: Sequence[str], rest: str = "additional topics") -> str:
-    """Joins the first few names into a short text, because applications log a status at each heartbeat."""
+    """Lists the first few names, and counts the rest: "a, b, c and 5 additional topics".
+
+    The text is kept short, because applications log the status at each heartbeat.
+    """
     more = len(names) - _NAMES_SHOWN
     return ", ".join(names[:_NAMES_SHOWN]) + (f" and {more} {rest}" if more > 0 else "")

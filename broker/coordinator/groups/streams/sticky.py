@@ -125,9 +125,11 @@ class _Plan:
         self._spread(sorted(left, reverse=True), share)
 
     def _best_state_holder(self, task: Task) -> _Thread | None:
-        """Returns the member with the best copy of a task's state.
+        """Returns the best member to take a task, among the members that have a copy of its state. None if there is
+        none.
 
-        A member with a worse copy is preferred only if it has less load, and its process has less load too.
+        Normally the member with the best copy wins. Another member wins only if it has fewer tasks and its process is
+        less loaded too.
         """
         best = None
         for each in self._state_holders.get(task, ()):
@@ -144,7 +146,10 @@ class _Plan:
         return True
 
     def _spread(self, tasks: Iterable[Task], share: _Quota) -> None:
-        """Gives each task to the least loaded process that lacks it, and within that to the least loaded member."""
+        """Assigns each task to the least loaded process that does not have the task yet.
+
+        Within that process, the member with the fewest tasks gets it.
+        """
         queue = [(each.load, index, each) for index, each in enumerate(self._processes.values())]
         heapq.heapify(queue)
         for task in tasks:
@@ -157,7 +162,10 @@ class _Plan:
                 heapq.heappush(queue, (process.load, index, process))
 
     def _give(self, thread: _Thread, task: Task, share: _Quota) -> None:
-        """Assigns a task to a member: as active if `share` is the quota of active tasks, otherwise as standby."""
+        """Assigns a task to a member.
+
+        `share` selects the role: the task is active if `share` is `_active_share`, and otherwise it is a standby task.
+        """
         thread.process.tasks.add(task)
         thread.count += 1
         self._total_share.note(thread.count)

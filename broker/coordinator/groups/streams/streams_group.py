@@ -139,8 +139,11 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
         self.task_offsets[member_id] = offsets
 
     def others(self, member_id: str, process_id: str) -> OtherOwners:
-        """Returns two predicates on tasks: whether another member has the task as an active task, and whether another
-        member of the same process holds it in any role."""
+        """Returns two functions that tell whether a member other than `member_id` holds a task.
+
+        The first checks whether any other member has the task as an active task. The second checks whether another
+        member of the same process has the task in any role.
+        """
 
         def holders(task: Task) -> list[StreamsMember]:
             return [self.members[each] for each in self.holders.get(task, ()) if each != member_id]
@@ -156,7 +159,9 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
     # ---- rules
 
     def is_subscribed_to(self, topic: str) -> bool:
-        """Whether members may use the topic. Members whose topology is not known may use any."""
+        """Whether members may be reading the topic. True for every topic if the group has members but no known
+        topology.
+        """
         return not self.is_empty and (self.topology is None or topic in self.topology.readers)
 
     def check_classic_join(self) -> None:
@@ -199,10 +204,10 @@ class Endpoints:
         self.epoch = (self.epoch + 1) % _EPOCHS
 
     def restart(self, now_ms: int) -> None:
-        """Sets the endpoint list's epoch from the clock after a load.
+        """Gives the endpoint list a new epoch, derived from the clock, after the group is loaded.
 
-        Members still send the epoch that they got from the previous coordinator. Counting from 0 again, as Kafka does,
-        could give a different list the same epoch.
+        Members still send the epoch that they got from the previous coordinator. Kafka counts from 0 again, so it may
+        reuse that epoch for a different list. The members would then keep their outdated list.
         """
         self.epoch = now_ms % _EPOCHS
 

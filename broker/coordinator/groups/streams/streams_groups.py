@@ -39,9 +39,9 @@ class StreamsGroups(ModernGroups[StreamsGroup, DescribedGroup]):
         super().__init__(all_groups)
         self._topics = topics
         self._unrecorded: StreamsGroup | None = None
-        """The most recently created group, until its first record is replayed.
+        """A newly created group whose first record has not been replayed yet.
 
-        The replay reuses this object, so that the group's in-memory state is kept.
+        Replay uses this object instead of creating another one, so the group's in-memory state is kept.
         """
         self.sessions = sessions = StreamsSessions(self.groups, topics, settings, timers)
         rebalances = StreamsRebalancer(self.groups, settings, timers, counters)

@@ -64,9 +64,10 @@ def topics_named(subtopologies: Iterable[Any]) -> list[str]:
 
 
 def _in_kafkas_order(subtopologies: list[Subtopology]) -> list[Subtopology]:
-    """Sorts subtopologies as a Java HashMap by id would.
+    """Sorts subtopologies into the iteration order of a Java HashMap that is keyed by their ids.
 
-    Kafka sizes repartition topics in that order, and another order could disagree with topics that Kafka has created.
+    Kafka computes the partition counts of repartition topics in that order. A different order could give counts that do
+    not match the topics that Kafka has created.
     """
     buckets = 16
     while len(subtopologies) > buckets * 3 // 4:

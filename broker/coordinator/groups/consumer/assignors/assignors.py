@@ -84,8 +84,9 @@ class _Balancer:
         self._assignment = assignment
         self._sizes = {member_id: sum(map(len, mine.values())) for member_id, mine in assignment.items()}
         self._even: set[int] = set()
-        """The subscriber lists that are known to be balanced, each identified by its `id()`. The set is cleared
-        whenever a partition moves."""
+        """The `id()` of each list of subscribers that needs no more balancing. The set is cleared whenever a partition
+        moves.
+        """
 
     def hand_out(self, topic: Uuid, partitions: Sequence[int], subscribers: Sequence[str]) -> None:
         receivers = self._receivers(self._fewest_first(subscribers)[: len(partitions)])
@@ -132,10 +133,10 @@ class _Balancer:
         return member_id
 
     def _givers(self, fewest_first: list[str], owned: Mapping[str, Sequence[int]]) -> Iterator[str]:
-        """Yields, for each partition to be moved, the member that must give it up. The most loaded members come first.
+        """Yields the member that must give up the next partition, starting with the most loaded members.
 
-        Members with equal partition counts take turns. After a round they have one partition less, so the members with
-        that lower count take part in the next round.
+        Members with equal partition counts take turns. For example, if A has 5 partitions and B has 4, A gives up one
+        first. Then both have 4, and they alternate.
         """
         givers: list[str] = []
         size = 0
@@ -194,7 +195,10 @@ def _kept_partitions(member: MemberSubscription, free: dict[Uuid, set[int]]) -> 
 
 
 def _share(assignment: Assignment, free: Mapping[Uuid, set[int]], partition_count: int) -> None:
-    """Gives each member an equal share, by handing out the free partitions and other members' surplus."""
+    """Evens out `assignment` in place, so that the members' partition counts differ by at most one.
+
+    Members with too few partitions get the `free` ones, and those taken from members with too many.
+    """
     waiting = [(topic, partition) for topic, partitions in free.items() for partition in sorted(partitions)]
     share, larger_shares = divmod(partition_count, len(assignment))
     capacities: list[tuple[dict[Uuid, frozenset[int]], int]] = []
