@@ -20,8 +20,9 @@ def handle(request: AlterConfigsRequest, context: RequestContext) -> HandlerResu
 
 
 def _check(resource: Resource, context: RequestContext) -> bool:
-    """Validates one resource of an AlterConfigs request, or raises ApiError. Always returns False, which means that the
-    controller still has to store the change.
+    """Validates one resource of an AlterConfigs request, or raises ApiError.
+
+    Always returns False. That tells `config_changes.alter` to forward the change to the controller.
     """
     check_keys([each.name for each in resource.configs])
     check_values([each.name for each in resource.configs if each.value is None])

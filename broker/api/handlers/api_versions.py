@@ -22,8 +22,8 @@ from protocol.features import supported_features
 from protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 
 _TELEMETRY: Final = (apis.GET_TELEMETRY_SUBSCRIPTIONS, apis.PUSH_TELEMETRY)
-"""The API keys for client metrics. They are hidden when metrics are off, because clients push metrics to any broker
-that advertises them.
+"""The API keys for client metrics. They are not advertised while metrics are off, because clients would start pushing
+metrics.
 """
 _SOFTWARE: Final = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?")
 

@@ -157,8 +157,9 @@ def _finish(
 
 
 def _audit(made: list[_Deletion], context: RequestContext) -> None:
-    """Writes the deletions to the audit log. This does not wait for the followers, because the records are gone even if
-    the request later times out.
+    """Writes the deletions to the audit log, without waiting for the followers.
+
+    The records are already deleted, even if the wait for the followers later times out.
     """
     by_topic: dict[str, dict[int, int]] = {}
     for each in made:

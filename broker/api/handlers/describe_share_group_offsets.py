@@ -124,8 +124,10 @@ async def _lags(
     states: Mapping[TopicPartition, StateResult],
     context: RequestContext,
 ) -> dict[TopicPartition, int]:
-    """Returns the share group's lag in each partition. Records that retention or DeleteRecords has removed do not
-    count; Kafka counts them until the next write.
+    """Returns the share group's lag in each partition.
+
+    Records that retention or DeleteRecords has removed do not count as lag. Kafka still counts them until the group's
+    share state is next written.
     """
     offsets = context.node.end_offsets
     ends = await offsets.of(keys)

@@ -46,7 +46,7 @@ def handle(request: DescribeUserScramCredentialsRequest, context: RequestContext
 def _first_of(name: str, credentials: Credentials) -> int:
     """Returns the first SCRAM mechanism for which the user has a credential.
 
-    A user with several credentials is listed only under this mechanism, and so only once.
+    The caller uses this to list each user once, even if the user has credentials for several mechanisms.
     """
     return next((mechanism for mechanism in _MECHANISMS if (mechanism, name) in credentials), 0)
 

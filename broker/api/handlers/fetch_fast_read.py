@@ -90,11 +90,10 @@ def read_partitions(
 def _read_older(
     log: Log, offset: int, max_bytes: int, end_offset: int, is_committed: bool
 ) -> tuple[File, int, int, Buffer | None] | None:
-    """Reads batches from any segment of a log, not only from the newest, and returns them in the format of
-    `Log.read_recent`.
+    """Reads batches from an older part of the log, so that a lagging consumer can stay on the fast path.
 
-    This keeps a fetch on the fast path when the consumer lags in a partition. Returns None if the read needs the
-    general path, for example because it would wait for the disk.
+    The result has the same format as that of `Log.read_recent`. It is None if the read needs the general path, for
+    example because it would wait for the disk.
     """
     try:
         found = log.read(offset, max_bytes, max_offset=end_offset, min_one_batch=False, wait=False)

@@ -51,10 +51,10 @@ async def require_share_state_topic(context: RequestContext) -> None:
 
 
 def with_offsets_topic(context: RequestContext, act: Callable[[], T]) -> T | Coroutine[Any, Any, T]:
-    """Calls `act` once this broker knows the topic `__consumer_offsets`, or after a short timeout.
+    """Calls `act` once this broker's metadata has the topic `__consumer_offsets`, or after a short timeout.
 
-    Just after the topic is created, another broker may direct a client here before this broker's metadata has the
-    topic.
+    The wait matters just after the topic is created. Another broker may learn of the topic first, and already name this
+    broker as a client's coordinator.
     """
     if context.node.auto_topics.serves(GROUP_METADATA_TOPIC):
         return act()

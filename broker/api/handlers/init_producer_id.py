@@ -62,11 +62,13 @@ async def _wait(context: RequestContext) -> InitProducerIdResponse:
 async def _begin_first(
     request: InitProducerIdRequest, context: RequestContext
 ) -> ResultOrFuture[InitProducerIdResponse]:
-    """Initializes a transactional producer, after waiting for `__transaction_state` and for a block of producer ids.
+    """Initializes a transactional producer, after two waits.
 
-    The topic may be so new that this broker's metadata does not have it yet. If the wait for producer ids times out,
-    the request continues anyway, because most transactional ids already have a producer id. If the coordinator does
-    need a new id and none is available, it returns an error.
+    First it waits until this broker's metadata has `__transaction_state`, which may have just been created. Then it
+    waits until this broker has producer ids to hand out.
+
+    If the second wait times out, the request continues anyway, because most transactional ids already have a producer
+    id. It fails only if it does need a new id.
     """
     await context.node.auto_topics.until_served([TRANSACTION_STATE_TOPIC], is_known_elsewhere=True)
     try:

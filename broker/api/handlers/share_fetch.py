@@ -86,8 +86,10 @@ def _fetch(request: ShareFetchRequest, session: ShareSession, context: RequestCo
 
 
 def _when_both(acknowledged: Acknowledgements, fetch: ShareFetch | None) -> Deferred[None]:
-    """Returns a Deferred that completes when both the acknowledgements and the fetch are done. At least one of them
-    must be pending. A disconnect cancels the fetch, but not the acknowledgements.
+    """Returns a Deferred that completes when both the acknowledgements and the fetch are done.
+
+    At least one of the two must still be pending when this is called. If the client disconnects, only the fetch is
+    cancelled.
     """
     both: Deferred[None] = Deferred()
 

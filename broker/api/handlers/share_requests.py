@@ -71,7 +71,10 @@ def acknowledge(request: ShareRequest, session: ShareSession, context: RequestCo
 
 
 def fill_in(response: Any, topic_class: Any, responses: dict[PartitionId, Any], context: RequestContext) -> None:
-    """Adds the partitions to a ShareFetch or ShareAcknowledge response, with the new leaders of any that have moved."""
+    """Adds the partitions' results to a ShareFetch or ShareAcknowledge response.
+
+    If a partition has moved to another broker, its result also names the new leader.
+    """
     topics: dict[Uuid, Any] = {}
     leaders = None
     for (topic_id, partition), data in responses.items():

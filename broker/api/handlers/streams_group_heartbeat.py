@@ -52,7 +52,8 @@ def _respond(result: HeartbeatResult, context: RequestContext) -> StreamsGroupHe
 def _create(result: HeartbeatResult, context: RequestContext) -> str:
     """Requests the creation of a topology's missing internal topics.
 
-    If the creation is denied or has recently failed, returns an explanation to append to the member's status.
+    Returns an empty string normally. If the creation is denied or has recently failed, it returns an explanation, which
+    the caller adds to the status in the heartbeat response.
     """
     if not context.authorize(Operation.CREATE, ResourceType.CLUSTER, log=False):
         refused = context.refused(Operation.CREATE, ResourceType.TOPIC, result.to_create, lambda topic: topic.name)
