@@ -37,7 +37,9 @@ class EndOffsets:
         endpoint_of: Callable[[int], Endpoint | None],
         connect: Callable[[Endpoint], Peer],
     ) -> None:
-        """Creates a client for offset lookups. `endpoint_of` returns a broker's endpoint, or None if it is down."""
+        """Creates a client for offset lookups. `endpoint_of` returns a broker's endpoint, or None if the broker is
+        down.
+        """
         self._node_id = node_id
         self._replicas = replicas
         self._image = image

@@ -1,7 +1,7 @@
 """Maps failures of the group coordinator's log to the error codes that clients expect.
 
-The response to an offset request that failed as a whole has the same error for every partition. Counterpart:
-handleOffsetFetchException of GroupCoordinatorService.
+If a whole request, such as an OffsetCommit, fails, then its response has the same error for every partition.
+Counterpart: handleOffsetFetchException of GroupCoordinatorService.
 """
 
 from __future__ import annotations

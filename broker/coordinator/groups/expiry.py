@@ -79,8 +79,8 @@ class OffsetExpiry:
     def _expired_offsets(self, now_ms: int) -> Iterator[OffsetKey | None]:
         """Scans all offsets, and yields the key of each expired one.
 
-        In between it yields None, which gives the caller a chance to pause the scan. The store may be modified during a
-        pause.
+        Between the keys, this generator yields None, which gives the caller a chance to pause the scan. The store may
+        be modified during a pause.
         """
         by_group = self._store.committed.by_group
         for group_id in list(by_group):
@@ -155,17 +155,20 @@ class DeletedTopics:
         self._count = 0
 
     def remove(self, topics: Mapping[str, Container[Uuid]], end_offset: int) -> None:
-        """Starts removing the offsets of deleted topics. Only offsets whose records precede `end_offset` in the shard's
-        log are removed.
+        """Starts removing the offsets of deleted topics. An offset is removed only if its record in
+        `__consumer_offsets` is below `end_offset`.
 
-        `topics` maps each name to its deleted topic ids. The zero id matches offsets that were stored without one.
+        `topics` maps each topic name to the ids of the deleted topics with that name. The zero id matches offsets that
+        were stored without a topic id.
         """
         self._count += 1
         _Removal(self._topic_partition, self._store, self._timers, self._count, topics, end_offset)
 
 
 class _Removal:
-    """A background removal of the offsets of some deleted topics. It ends when no group has offsets in them."""
+    """A background removal of the offsets of some deleted topics. The removal ends when no group has offsets in those
+    topics.
+    """
 
     def __init__(
         self,
@@ -183,7 +186,7 @@ class _Removal:
         self._ids = topics
         self._end_offset = end_offset
         self._unseen = store.group_ids()
-        """The ids of the groups that have not been checked yet."""
+        """The ids of the groups that have not been checked for offsets in the deleted topics yet."""
         self._again: deque[str] = deque()
         """The groups to check again, because they had offsets in the deleted topics at their last check."""
         self._start(0)
@@ -204,7 +207,7 @@ class _Removal:
     def _offsets_to_remove(self, found: list[str]) -> Iterator[OffsetKey | None]:
         """Yields the key of each offset that belongs to a deleted topic, and appends its group id to `found`.
 
-        In between it yields None, which gives the caller a chance to pause the scan.
+        Between the keys, this generator yields None, which gives the caller a chance to pause the scan.
         """
         for group_id in chain(_drain(self._again), self._unseen):
             yield None

@@ -1,7 +1,8 @@
 """The interface common to all group types, and the collection of a shard's groups.
 
-Each group type has its own folder beside this file. Its `GroupManager` keeps its groups and replays their records;
-`GroupShard` lists the types. Type-independent code (offsets, listing, expiry) uses only `Group`. Counterpart: Group.
+Each group type has its own folder beside this file. A type's `GroupManager` keeps the groups of that type and replays
+their records. `GroupShard` lists the types. Type-independent code (offsets, listing, expiry) uses only `Group`.
+Counterpart: Group.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ class ClientInfo(msgspec.Struct, frozen=True, gc=False):
     client_host: str
     """The client's IP address with a leading slash, as Java prints it."""
     api_version: int
-    """The version of the API that the request is in."""
+    """The API version of the request."""
 
 
 class GroupType(Enum):
@@ -44,12 +45,15 @@ class GroupType(Enum):
 
 
 class MemberIdentity(msgspec.Struct, frozen=True, gc=False):
-    """The member that a request names as its sender. For a client that is not a member, it is "", None and -1."""
+    """The member id, group instance id and epoch that a request gives for its sender.
+
+    For a client that is not a member, they are "", None and -1.
+    """
 
     member_id: str
     group_instance_id: str | None
     epoch: int
-    """The member's epoch; in a classic group the generation."""
+    """The member's epoch, or its generation id in a classic group."""
 
 
 class Group(Protocol):
@@ -80,7 +84,10 @@ class Group(Protocol):
         ...
 
     def is_subscribed_to(self, topic: str) -> bool:
-        """Whether members may be reading the topic, in which case its offsets can neither expire nor be deleted."""
+        """Whether members may be reading the topic, in which case the group's offsets in that topic must be kept.
+
+        Those offsets can neither expire nor be deleted.
+        """
         ...
 
     def check_classic_join(self) -> None:
@@ -110,7 +117,10 @@ class Group(Protocol):
         ...
 
     def deletion(self) -> list[CoordinatorRecord]:
-        """Returns tombstones for all the group's records except offsets. Raises ApiError if it cannot be deleted."""
+        """Returns tombstones for all of the group's records except its offsets.
+
+        Raises ApiError if the group cannot be deleted.
+        """
         ...
 
 
@@ -129,8 +139,8 @@ class GroupManager(Protocol):
     def decoded_record_types(self) -> frozenset[int]:
         """The record types whose values `replay` needs.
 
-        Values of other types are not decoded. For those, `replay` receives the key as the value too, so that it can
-        still tell the record from a tombstone.
+        Values of other types are not decoded. For a record of another type, `replay` gets the key in place of the
+        value, because a value of None would mean a tombstone.
         """
         ...
 
@@ -141,7 +151,9 @@ class GroupManager(Protocol):
         ...
 
     def finish_loading(self, now_ms: int) -> Iterator[None]:
-        """Builds the soft state after the log was replayed. Each `yield` lets other tasks run."""
+        """Builds the state that is kept only in memory, after the log was replayed. Each `yield` lets other
+        tasks run.
+        """
         ...
 
     def hard_state(self) -> object: ...
@@ -152,7 +164,10 @@ G = TypeVar("G", bound=Group)
 
 
 class LazyGroupManager(Generic[K, G]):
-    """A placeholder for a rarely used group type. Its code is imported with its first record or request."""
+    """A stand-in for the manager of a rarely used group type.
+
+    The real manager is imported and created when the first record or request for that type arrives.
+    """
 
     def __init__(self, record_types: frozenset[int], make: Callable[[], K]) -> None:
         self.record_types = self.decoded_record_types = record_types
@@ -208,7 +223,7 @@ class Groups:
             yield from kind.groups.values()
 
     def replay(self, group_id: str, key: Any, value: Message | None, timestamp_ms: int) -> None:
-        """Replays a group's record other than an offset, by passing it to the manager for its group type."""
+        """Replays one of a group's records by passing it to the manager for the group's type. Not used for offsets."""
         its_kind = self._kind_of_record[key.SPEC.key]
         its_kind.replay(key, value, timestamp_ms)
         if value is not None:

@@ -149,7 +149,7 @@ class GroupShard:
     def decode(self, key: Buffer, value: Buffer | None) -> CoordinatorRecord:
         """Decodes a record of the log.
 
-        Values that replay does not need are not decoded. The returned record then has its key as a placeholder value,
+        Values that replay does not need are not decoded. The returned record then has the key in place of the value,
         because None would mean a tombstone.
         """
         if len(key) < _INT16.size:
@@ -237,7 +237,7 @@ class GroupShard:
         return self.store.replay_end_transaction(producer_id, is_commit)
 
     def hard_state(self) -> dict[str, object]:
-        """Returns all state that comes from the log, in a form that can be compared."""
+        """Returns all of the shard's state that is rebuilt from the log, in a form that can be compared with `==`."""
         return {
             "groups": [kind.hard_state() for kind in self.groups.kinds],
             "offsets": self.store.committed.by_group,
@@ -260,7 +260,7 @@ class GroupShard:
         self._lost_offsets.on_losses(partitions, self._end_offset)
 
     def _remove_orphans(self) -> Iterator[None]:
-        """Removes the offsets of deleted topics that earlier coordinators of this shard have left behind.
+        """Removes the offsets of deleted topics after the shard is loaded, in case an earlier coordinator missed them.
 
         It is safe to treat a topic as deleted if it is missing from this node's metadata. That metadata includes this
         node's election as coordinator, so it is newer than anything that an earlier coordinator saw.

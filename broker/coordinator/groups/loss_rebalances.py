@@ -1,12 +1,13 @@
 """Rebalances classic groups after a log has lost records, so that their members read the corrected offsets.
 
-A running consumer keeps its position in memory, so moving its committed offset back (lost_offsets.py) does not reach
-it. It reads that offset only when a rebalance begins a new *generation* of its group.
+A running consumer keeps its position in memory, so moving its committed offset back (lost_offsets.py) has no effect at
+first. The consumer reads that offset only when a rebalance begins a new *generation* of its group.
 
 A rebalance has costs. It waits for dead members, and it applies `auto.offset.reset` to partitions without a committed
-offset, which can skip records. So groups that correct their own positions are left alone. A group with uncommitted
-partitions rebalances only if it has provably read lost records. Before that rebalance, the coordinator commits the
-start offset of the empty partitions, and gives the group time to commit in the others (uncommitted_partitions.py).
+offset, which can skip records. So groups that correct their own positions are left alone. A group that lacks a
+committed offset in some partitions rebalances only if it has provably read lost records. Before that rebalance, the
+coordinator commits the start offset of the empty partitions, and gives the group time to commit in the others
+(uncommitted_partitions.py).
 
 The first matching rule applies:
 
@@ -88,7 +89,8 @@ class LossRebalances:
     def is_ending(self, group_id: str, generation: int | None, loss: Loss) -> bool:
         """Whether a rebalance is pending that will end this generation of the group because of `loss`.
 
-        `loss` describes a log's loss of its last records. A `generation` of None means the current one.
+        `loss` is the event in which a partition's log lost its last records. If `generation` is None, the group's
+        current generation is checked.
         """
         old = self._find(group_id)
         if old is None or loss.time_ms < old.since_ms:
@@ -110,8 +112,9 @@ class LossRebalances:
         self._schedule_check(group.group_id, 0)
 
     def stop_waiting(self, group_id: str) -> None:
-        """Cancels the wait for the group's offset commits, so that its pending rebalance can start at the next
-        check.
+        """Lets a group's pending rebalance start at the next periodic check.
+
+        Normally the rebalance first waits for the group to commit an offset in every partition.
         """
         self.by_group[group_id].wait_ms = 0
 
@@ -127,8 +130,9 @@ class LossRebalances:
     def _needs_rebalance(self, group: ClassicGroup, has_read_lost_records: Callable[[], bool]) -> bool:
         """Whether a group should rebalance after its topics have lost records.
 
-        Without a rebalance, members may keep positions beyond the log's new end. With one, they reset their positions
-        in partitions without a committed offset. Both can skip records, so this picks the lower risk.
+        Without a rebalance, members may keep positions beyond the log's new end. With a rebalance, they reset their
+        positions in partitions that have no committed offset. Either choice can skip records, so this method picks the
+        less risky one.
         """
         has_all_offsets = self._classic.rebalances.has_all_offsets(group)
         if not group.validates_positions:

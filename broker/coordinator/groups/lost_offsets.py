@@ -4,8 +4,8 @@ For example, a group has committed offset 100, and a power failure shortens the 
 from 90 on, so the group has to continue at 90. `broker/metadata/losses.py` announces such losses.
 
 The commit time of a stored offset tells whether it is from before a loss. Commits after a loss are always given a later
-time than the loss, even if the clock is behind. A background sweep stores the corrections. Until it has finished,
-offsets are also corrected whenever they are read.
+time than the loss, even if the clock is behind. A background sweep stores the corrections. Until the sweep has
+finished, offsets are also corrected whenever they are read.
 
 A consumer that survives the loss may commit an old position later. Such a commit is recognized by its old leader epoch.
 Many clients send no epoch, so a classic group may also have to rebalance (loss_rebalances.py). All commits from the
@@ -49,10 +49,10 @@ When it is full, the oldest entry is dropped. That partition's next commit may t
 can repeat records, but never skips any.
 """
 POLL_INTERVAL_MS: Final = 300_000
-"""How long after a log has lost records a consumer may still commit its old position.
+"""How long a consumer may still commit its old position after a log has lost records.
 
-This matters for commits from outside the group. During this time they are attributed to a running consumer, and
-afterwards to an admin tool.
+This matters for commits that do not come from a group member. During this time, such a commit is assumed to come from a
+running consumer. Afterwards it is assumed to come from an admin tool.
 """
 NO_EPOCH: Final = -1
 LATEST: Final = -1
@@ -83,15 +83,16 @@ class LostOffsets:
         self._known_from: dict[TopicPartition, tuple[int, int]] = {}
         """Maps each partition that has lost records to (time of the loss, offset).
 
-        The offset is where this shard's `__consumer_offsets` log ended when the shard learned of the loss. Commits
-        below it were accepted without knowledge of the loss.
+        The offset is where this shard's `__consumer_offsets` log ended when the shard learned of the loss. Offset
+        commits that are stored below that offset were accepted before the shard knew of the loss.
         """
         self._old_positions: OrderedDict[OffsetKey, int] = OrderedDict()
         """For each group and partition, a committed offset that is assumed to be from before the log lost records.
 
-        Normally a commit's leader epoch shows whether its position is old, but some clients always send epoch 0. So
-        their first commit beyond the log's new end is assumed to be old, and is remembered here. Repeats of that offset
-        are moved back too. Any other offset is accepted.
+        Normally a commit's leader epoch shows whether its position is old, but some clients always send epoch 0. So the
+        first offset that such a client commits beyond the log's new end is assumed to be old, and is remembered here.
+        If the client commits the same offset again, that commit is moved back too. A commit of a different offset is
+        stored unchanged.
         """
         self._is_sweeping = False
         self._is_sweep_due = False
@@ -115,8 +116,8 @@ class LostOffsets:
     def on_losses(self, partitions: Set[TopicPartition], end_offset: int) -> None:
         """Starts correcting the offsets in partitions whose logs have just lost records.
 
-        `end_offset` is the current end of this shard's own log. All commits below it were accepted before the shard
-        knew of the losses.
+        `end_offset` is the current end of this shard's `__consumer_offsets` log. All commits below that offset were
+        accepted before the shard knew of the losses.
         """
         new = {each: losses[-1] for each in partitions if (losses := self.losses.of(*each))}
         self._known_from = {key: each for key, each in self._known_from.items() if self.losses.of(*key)}
@@ -175,9 +176,9 @@ class LostOffsets:
         return msgspec.structs.replace(stored, committed_offset=offset, leader_epoch=NO_EPOCH)
 
     def _was_moved_back(self, key: OffsetKey) -> bool:
-        """Whether a stored offset seems to have been moved back already, after its log lost records.
+        """Whether a committed offset seems to have been moved back already, after its partition lost records.
 
-        An earlier coordinator may have moved it back, and then stopped before it could rebalance the group.
+        An earlier coordinator may have moved the offset back, and then stopped before rebalancing the group.
         """
         return any(
             each.committed_offset == loss.end_offset >= 0 and each.commit_timestamp_ms > loss.time_ms
@@ -252,7 +253,10 @@ class LostOffsets:
         return self.losses.choose_commit_time(now_ms)
 
     def _report_commit(self, key: OffsetKey, offset: int, loss: Loss) -> None:
-        """Reports a corrected commit. A consumer that repeats its old position counts only once."""
+        """Reports that a committed offset was moved back, because the partition's log has lost records.
+
+        If a consumer commits its old position repeatedly, only the first commit is reported.
+        """
         stored = self._store.committed.get(*key)
         if stored is None or stored.committed_offset != loss.end_offset:
             self.losses.report(Adjustment.OFFSET, _describe(key, offset, loss.end_offset))
@@ -276,7 +280,7 @@ class LostOffsets:
     ) -> bool:
         """Whether the offset in a commit is a position from before the log lost records.
 
-        New records reuse the lost offsets, so the offset alone does not tell. If the answer is unclear for a
+        New records reuse the lost offsets, so the offset alone does not answer this. If the answer is unclear for a
         transactional commit, this raises ILLEGAL_GENERATION. A wrong guess would break exactly-once processing.
         """
         if loss.end_offset < 0 or (offset <= loss.end_offset and offset != LATEST):

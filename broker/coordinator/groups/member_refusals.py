@@ -1,9 +1,11 @@
-"""Records the members that a group rejects because of a setting, in the node's log and in its table of refusals.
+"""Records each client that a group rejects because of a setting.
+
+The rejection goes to the node's log, and to the node's table of refused requests.
 
 Errors that clients handle by themselves, such as MEMBER_ID_REQUIRED, UNKNOWN_MEMBER_ID and NOT_COORDINATOR, are not
 recorded. A client's restart must not cause an alarm either. But the new process often conflicts with the old one until
-the old session has timed out. So a conflict with other members is reported as a problem only if it lasts longer than
-their sessions. It is forgotten once a member with the same settings is admitted.
+the old session has timed out. So a conflict with other members is reported as a problem only if it outlasts their
+session timeouts. The conflict is forgotten once a member with the same settings is admitted.
 """
 
 from __future__ import annotations
@@ -35,7 +37,7 @@ T = TypeVar("T")
 
 LOG_PERIOD_S: Final = 60.0
 TOPOLOGY_UPDATE_MESSAGE: Final = "Topology updates are not supported yet."
-"""Apache Kafka's message for a changed streams topology, an error that has no code of its own."""
+"""Apache Kafka's error message for a changed streams topology. That error has no error code of its own."""
 
 _CONFLICTS: Final = frozenset(
     {
@@ -46,7 +48,7 @@ _CONFLICTS: Final = frozenset(
         MemberCause.GROUP_FULL,
     }
 )
-"""The causes of rejection that can go away when other members time out."""
+"""The reasons for rejecting a joining member that can go away when the group's current members time out."""
 _CAUSES_WITH_MESSAGE: Final = {
     ErrorCode.INVALID_REGULAR_EXPRESSION: MemberCause.INVALID_PATTERN,
     ErrorCode.STREAMS_INVALID_TOPOLOGY: MemberCause.INVALID_TOPOLOGY,
@@ -67,7 +69,7 @@ class _MemberRequest(Protocol):
 
 
 class Applicant(msgspec.Struct, frozen=True, gc=False):
-    """The sender of a request to a group, with the settings for which it may be rejected."""
+    """The sender of a request to a group, with those of its settings that could make the group reject it."""
 
     client: ClientInfo | None
     group_id: str
@@ -134,7 +136,7 @@ class MemberRefusals:
                 self._table.forget(key)
 
     def on_error(self, applicant: Applicant, error: ApiError) -> None:
-        """Records and logs a member's rejection, if its cause is a setting that has to change."""
+        """Records and logs that a group rejected a member, if the cause is a setting that has to change."""
         group = self._find_group(applicant.group_id)
         if (found := self._find_cause(applicant, error, group)) is None:
             return
@@ -192,7 +194,7 @@ class MemberRefusals:
         return None
 
     def _find_session_ms(self, group: Group) -> int:
-        """Returns how long a member that has crashed can stay in the group."""
+        """Returns the group's longest session timeout, which is how long a crashed member can stay in the group."""
         if isinstance(group, ClassicGroup):
             return max((member.session_timeout_ms for member in group.members.values()), default=0)
         if group.kind is GroupType.SHARE:

@@ -1,7 +1,7 @@
 """Commits offset 0 in the partitions that are added to a topic, for the running groups that read that topic.
 
 Consumers find a new partition up to minutes after producers do. Without a committed offset they begin at
-`auto.offset.reset`, by default the end, and skip all records until then. Apache Kafka does that (KAFKA-20539).
+`auto.offset.reset`, by default the end, and skip all records until then. This happens in Apache Kafka (KAFKA-20539).
 
 A group gets these commits on two conditions: its members subscribe to the topic when the partitions are added, and it
 has committed in that topic before. Without the second condition, a group that never commits would return to offset 0 at
@@ -11,10 +11,10 @@ transaction.
 The commits are written in the background. If an OffsetFetch arrives first, the commits for its partitions are written
 immediately, so no member finds them missing. Two cases need special handling:
 
-- The coordinator moves while the topic grows. Its successor writes the commits if it has seen the topic grow
-  (topic_growth.py), and the group has not been assigned any of the new partitions.
-- A member learns of a partition from another broker before the coordinator does. It reads offset 0, and the commit
-  follows with the coordinator's metadata.
+- The coordinator moves while the topic grows. The new coordinator writes the commits if it has seen the topic grow
+  (topic_growth.py) and the group has not been assigned any of the new partitions.
+- A member learns of a partition from another broker before the coordinator does. The member's OffsetFetch returns 0.
+  The commit is written once the coordinator's metadata has the partition.
 """
 
 from __future__ import annotations
@@ -77,7 +77,7 @@ class NewPartitionCommits:
     def is_due(self, group_id: str) -> bool:
         """Whether offset 0 still has to be committed for the group in a newly added partition.
 
-        If so, a rebalance should wait.
+        If so, a rebalance of the group should wait for that commit.
         """
         self._growth.refresh()
         return next(self._find_writable(group_id), None) is not None
@@ -91,7 +91,7 @@ class NewPartitionCommits:
                 self._add(group_id, added)
 
     def finish_loading(self) -> Iterator[None]:
-        """Schedules the commits of offset 0 in new partitions that the previous coordinator may have missed.
+        """Schedules commits of offset 0 in recently added partitions, in case the previous coordinator missed them.
 
         This runs after the shard is loaded. It skips a group that is already assigned one of the new partitions. Such a
         group may have started after the partitions were added.
@@ -158,7 +158,7 @@ class NewPartitionCommits:
     # ---- writing
 
     def _list_due(self, group_id: str) -> list[AddedPartitions]:
-        """Returns the new partitions in which a group may need an initial offset.
+        """Returns the newly added partitions in which offset 0 may still have to be committed for a group.
 
         A topic is skipped if it has since been deleted, or if the group no longer has offsets in it.
         """
@@ -170,7 +170,9 @@ class NewPartitionCommits:
         ]
 
     def _find_missing(self, group_id: str) -> Iterator[tuple[OffsetKey, Uuid]]:
-        """Yields the new partitions in which a group still has no stored offset, with their topic ids."""
+        """Yields (offset key, topic id) for each newly added partition in which the group still has no stored
+        offset.
+        """
         for added in self._list_due(group_id):
             for index in added.indexes:
                 key = OffsetKey(group_id, added.topic, index)
@@ -190,7 +192,9 @@ class NewPartitionCommits:
         return build_offset_record(key, offset, self._losses.choose_commit_time(now_ms))
 
     def _write(self, now_ms: int) -> CoordinatorResult[None]:
-        """Commits the next batch of initial offsets for new partitions, and forgets the groups that are done."""
+        """Commits offset 0 in the next batch of newly added partitions, and forgets the groups that need no more
+        commits.
+        """
         records: list[CoordinatorRecord] = []
         for group_id in list(self._due):
             if len(records) >= OFFSETS_PER_WRITE_MAX:
@@ -211,9 +215,10 @@ class NewPartitionCommits:
     def fill_missing_offsets(
         self, group_id: str, topics: Iterable[FetchedTopic], now_ms: int
     ) -> list[CoordinatorRecord]:
-        """Changes an OffsetFetch response so that the group begins new partitions at offset 0.
+        """Changes an OffsetFetch response so that the group starts reading newly added partitions at offset 0.
 
-        Returns the commits that must be stored before that response is sent."""
+        Returns the offset records that must be stored before that response is sent.
+        """
         records: dict[OffsetKey, CoordinatorRecord] = {}
         for topic in topics:
             missing = [each for each in topic.partitions if each.committed_offset < 0 and not each.error_code]

@@ -2,7 +2,8 @@
 
 Unlike Kafka 4.3.1, this coordinator writes OffsetCommitValue version 3 instead of 4. Tools that read this topic
 directly (CMAK, Burrow, kminion) support at most version 3, and Kafka reads both. Version 4 only adds the topic id, as a
-tagged field. The id is in a record header instead (`protocol/extensions/topic_id_header.py`).
+tagged field. This coordinator stores the topic id in a record header instead
+(`protocol/extensions/topic_id_header.py`).
 
 Counterpart: GroupCoordinatorRecordHelpers.
 """
@@ -28,7 +29,7 @@ def offset_tombstone(group_id: str, topic: str, partition: int) -> CoordinatorRe
 
 
 def offset_tombstones(store: OffsetStore, group_id: str) -> list[CoordinatorRecord]:
-    """Tombstones for all offsets of a group, pending ones too."""
+    """Returns tombstones for all offsets of a group, including offsets that are pending in open transactions."""
     records = []
     for topic, partitions in store.committed.by_group.get(group_id, {}).items():
         records += [offset_tombstone(group_id, topic, partition) for partition in partitions]

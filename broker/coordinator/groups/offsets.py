@@ -1,10 +1,10 @@
 """The offsets of all groups of a shard: committed ones, and those that wait for the end of their transaction.
 
 All of this state is rebuilt from the log. An offset that is committed in a transaction is pending until the
-transaction's marker comes. Then it becomes the group's offset, unless a later record has meanwhile set the offset for
-the same partition. "Later" refers to the positions of the offset records in the log, not to the position of the marker.
-So compaction, which keeps only the last record of a key, cannot change the outcome. A tombstone removes pending offsets
-as well. Counterparts: OffsetMetadataManager, OffsetAndMetadata; KIP-98, KIP-447.
+transaction's marker comes. If the transaction commits, the offset becomes the group's offset, unless a later record has
+meanwhile set the offset for the same partition. "Later" refers to the positions of the offset records in the log, not
+to the position of the marker. So compaction, which keeps only the last record of a key, cannot change the outcome. A
+tombstone removes pending offsets as well. Counterparts: OffsetMetadataManager, OffsetAndMetadata; KIP-98, KIP-447.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ NO_EXPIRY = -1
 class OffsetAndMetadata(msgspec.Struct, frozen=True, gc=False):
     """A committed offset of a group.
 
-    `record_offset` is the position of its record in the log. The leader epoch and expiry are -1 if absent.
+    `record_offset` is the position of its record in the log. The leader epoch and the expiry time are -1 if absent.
     """
 
     committed_offset: int
@@ -96,9 +96,11 @@ class OffsetStore:
     def __init__(self) -> None:
         self.committed = Offsets()
         self.pending: dict[int, Offsets] = {}
-        """The offsets of open transactions, by producer id."""
+        """The offsets that were committed in transactions that are still open, by producer id."""
         self.open_producers: dict[str, dict[tuple[str, int], set[int]]] = {}
-        """Maps group -> (topic, partition) -> the producers that have a pending offset there."""
+        """Maps group -> (topic, partition) -> the ids of the producers whose open transactions have an offset for that
+        partition.
+        """
 
     def has_pending(self, group_id: str, topic: str, partition: int) -> bool:
         return (topic, partition) in self.open_producers.get(group_id, ())
@@ -107,8 +109,9 @@ class OffsetStore:
         return list(self.open_producers.get(group_id, ()))
 
     def group_ids(self) -> Iterator[str]:
-        """Yields the groups that have offsets, committed or pending. The store may be modified during the iteration, as
-        with `keys_in`.
+        """Yields the ids of the groups that have offsets, either committed or pending in a transaction.
+
+        The store may be modified during the iteration.
         """
         yield from list(self.committed.by_group)
         for group_id in list(self.open_producers):
@@ -126,7 +129,9 @@ class OffsetStore:
                 yield OffsetKey(group_id, topic, partition)
 
     def all_of(self, group_id: str, topic: str, partition: int) -> Iterator[OffsetAndMetadata]:
-        """Yields a group's committed offset in a partition, and all that are pending in transactions."""
+        """Yields a group's committed offset in a partition, and then its offsets for that partition that are pending in
+        open transactions.
+        """
         producers = self.open_producers.get(group_id, {}).get((topic, partition), ())
         for offsets in (self.committed, *(self.pending[producer_id] for producer_id in producers)):
             offset = offsets.get(group_id, topic, partition)
@@ -150,7 +155,9 @@ class OffsetStore:
             self.open_producers.pop(group_id, None)
 
     def replay_end_transaction(self, producer_id: int, is_commit: bool) -> set[str]:
-        """Ends the transaction, and returns the groups that had offsets pending in it."""
+        """Applies or drops the offsets of a producer's transaction. Returns the ids of the groups that had offsets in
+        it.
+        """
         ended = self.pending.pop(producer_id, None)
         if ended is None:
             return set()

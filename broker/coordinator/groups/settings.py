@@ -13,7 +13,9 @@ from config.node_config import NodeConfig
 _MS_PER_MINUTE: Final = 60 * 1000
 _NEWEST_GROUP_VALUE: Final = 3
 _OLD_GROUP_VALUES: Final = {"2.1": 2, "2.2": 2}
-"""The group record version for releases before 2.3, which do not know group.instance.id."""
+"""Maps each Apache Kafka release before 2.3 to the version of GroupMetadataValue that is written for it. These releases
+do not know group.instance.id.
+"""
 
 
 class Timings(NamedTuple):
@@ -43,7 +45,9 @@ def default_timings(group_id: str) -> Timings:
 
 
 def _none() -> None:
-    """Returns None, the default of `compatible_release`: no older release has to read the records."""
+    """The default for `GroupSettings.compatible_release`. Returns None: no older Kafka release has to read the
+    records.
+    """
 
 
 class GroupSettings(msgspec.Struct, frozen=True, kw_only=True):
@@ -53,13 +57,17 @@ class GroupSettings(msgspec.Struct, frozen=True, kw_only=True):
     group_size_max: int = 2**31 - 1
     consumer_group_size_max: int = 2**31 - 1
     consumer_assignors: tuple[str, ...] = SERVED_ASSIGNORS
-    """The names of the server-side assignors. The first is the default for groups whose members name none."""
+    """The names of the server-side assignors. The first is used for groups whose members ask for no particular
+    assignor.
+    """
     may_upgrade: bool = True
     """Whether classic groups become consumer groups when a member of the new protocol joins."""
     may_downgrade: bool = True
     """Whether consumer groups become classic ones when the last member of the new protocol has left."""
     pattern_refresh_interval_ms: int = 10 * _MS_PER_MINUTE
-    """How often patterns are resolved again, in addition to after topic creation."""
+    """How often the regular expressions of subscriptions are matched against the topics again. They are also matched
+    after a topic is created.
+    """
     timings: Callable[[str], Timings] = default_timings
     """A function that returns a consumer group's timeouts and intervals, given the group id."""
     serves_consumer_protocol: Callable[[], bool] = lambda: True
@@ -73,7 +81,7 @@ class GroupSettings(msgspec.Struct, frozen=True, kw_only=True):
     streams_group_size_max: int = 2**31 - 1
     new_member_join_timeout_ms: int = 5 * _MS_PER_MINUTE  # Kafka has no key for this either.
     commits_new_partitions: Callable[[], bool] = lambda: True
-    """Whether to commit the start offset for running groups in partitions that are added to their topics."""
+    """Whether to commit offset 0 in a newly added partition, for the running groups that read its topic."""
     offset_metadata_length_max: int = 4096
     offsets_retention_ms: int = 7 * 24 * 60 * _MS_PER_MINUTE
     offsets_retention_check_interval_ms: int = 600_000
@@ -81,7 +89,9 @@ class GroupSettings(msgspec.Struct, frozen=True, kw_only=True):
     offsets_load_buffer_bytes: int = 5 * 1024 * 1024
     offsets_compression: int = 0
     compatible_release: Callable[[], str | None] = _none
-    """The Apache Kafka release that must be able to read the records; None if no older release needs to."""
+    """A function that returns the old Apache Kafka release that must be able to read `__consumer_offsets`, such as
+    "2.2". It returns None if there is no such requirement.
+    """
 
     @property
     def group_value_version(self) -> int:

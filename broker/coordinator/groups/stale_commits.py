@@ -1,10 +1,10 @@
-"""Keeps a running consumer from committing its position in a deleted topic onto a new topic of the same name.
+"""Prevents a consumer's position in a deleted topic from being committed for a new topic of the same name.
 
 Before version 10, OffsetCommit names no topic id, so a commit does not say which of the two topics it means. But
 members take their positions when a generation or epoch of their group begins. So if a subscribed topic is deleted
-during a generation, all commits of that generation for that name are *stale*, and the start of the new topic is stored
-instead. Storing nothing would make a member with `auto.offset.reset=latest` skip records at its next rebalance. Apache
-Kafka stores stale commits as they are, and the group skips records.
+during a generation, all commits of that generation for that name are *stale*. The coordinator stores the start offset
+of the new topic instead. Storing nothing would make a member with `auto.offset.reset=latest` skip records at its next
+rebalance. Apache Kafka stores stale commits as they are, and the group skips records.
 
 The coordinator ends such a generation with a rebalance, but only once all its deleted topics exist again. While a
 subscribed topic is unknown, kafka-go and Sarama cannot complete a rebalance, and would stop reading their other topics
@@ -76,16 +76,16 @@ class _Deletions:
     last_epochs: dict[str, int] = field(default_factory=dict)
     """For each deleted topic, the last generation or group epoch in which members may have read it."""
     recent: dict[str, int | None] = field(default_factory=dict)
-    """The topics that were deleted within the last DEFAULT_START_MS.
+    """The topics that were deleted within the last DEFAULT_START_MS, by name.
 
     Each value is the group epoch of the first OffsetFetch for the recreated topic, or None before that request.
     """
     has_commits: bool = False
-    """Whether the group had offsets when the topic was deleted, or committed some before it was recreated."""
+    """Whether the group had offsets when its topic was deleted, or committed offsets before the topic was recreated."""
     has_new_partitions: bool = False
     """Whether a recreated topic has partitions that the group's assignment lacks.
 
-    Without a rebalance, members would find them only minutes later.
+    Without a rebalance, members would find those partitions only minutes later.
     """
 
 
@@ -113,7 +113,9 @@ class StaleCommits:
             yield
 
     def on_topics_deleted(self, names: Collection[str]) -> None:
-        """Notes which groups were reading the deleted topics. Call this before their offsets are removed."""
+        """Notes which groups were reading the deleted topics. Call this before the offsets in those topics are
+        removed.
+        """
         for classic in self._classic.groups.values():
             self._note(classic, classic.generation_id, classic.subscribed_topics or (), names)
         for consumer in self._consumer.groups.values():
@@ -185,8 +187,8 @@ class StaleCommits:
     def _keeps_positions(self, group: Group | None, stale: set[str]) -> bool:
         """Whether a group should skip the rebalance that normally follows when its topics are deleted and recreated.
 
-        It should if two things hold. Its members find the start of the recreated topics by themselves. And a rebalance
-        would reset their positions in other topics to `auto.offset.reset`.
+        The rebalance is skipped if two conditions are met. The group's members find the start of the recreated topics
+        by themselves. And a rebalance would reset their positions in other topics to `auto.offset.reset`.
         """
         if not stale or not isinstance(group, ClassicGroup):
             return False
@@ -204,9 +206,9 @@ class StaleCommits:
     def withhold_partitions(self, group: ConsumerGroup, member: ConsumerMember, now_ms: int) -> Partitions:
         """Returns the partitions that a member with `group.protocol=consumer` must not be assigned yet.
 
-        After a topic is deleted and recreated, a member may be in the middle of an offset reset. So the new topic's
-        partitions are withheld briefly, until the reset has finished. Only partitions with a committed offset are
-        withheld. `ClassicRebalancer.reload_offsets` does the same for classic groups.
+        After a topic is deleted and recreated, a member may be in the middle of an offset reset (`auto.offset.reset`).
+        So the new topic's partitions are withheld briefly, until the reset has finished. Only partitions with a
+        committed offset are withheld. `ClassicRebalancer.reload_offsets` does the same for classic groups.
         """
         image = self._topics.image
         waits = {name: end for name, end in group.resetting_until_ms.items() if 0 < end - now_ms <= RESET_WAIT_MS}
@@ -228,7 +230,7 @@ class StaleCommits:
     # ---- offsets
 
     def fill_missing_offsets(self, group_id: str, topics: Iterable[FetchedTopic]) -> None:
-        """Changes an OffsetFetch response so that the group begins a recently recreated topic at offset 0."""
+        """Changes an OffsetFetch response so that the group starts reading a recently recreated topic at offset 0."""
         known = self._find_deletions(self._classic.groups.get(group_id) or self._consumer.groups.get(group_id))
         if known is None or known.group.is_empty or not known.recent:
             return
@@ -245,10 +247,10 @@ class StaleCommits:
                         each.committed_offset = 0
 
     def replace_stale_offsets(self, group: Group | None, request: OffsetCommitRequest) -> OffsetCommitRequest:
-        """Returns the request, corrected if it commits positions from a topic that has since been deleted and
-        recreated.
+        """Returns the request with its stale offsets replaced.
 
-        Each such position is replaced with the group's offset in the new topic, or with 0 if the group has none.
+        An offset is stale if it is a position in a topic that has since been deleted and recreated. It is replaced with
+        the group's offset in the new topic, or with 0 if the group has none.
         """
         stale = self._find_stale_topics(group, request.generation_id_or_member_epoch)
         if not stale:

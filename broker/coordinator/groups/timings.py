@@ -19,7 +19,9 @@ class GroupTimings:
         self._layers = layers
         self._image = image
         self._defaults: dict[object, tuple[ConfigLayers, Any]] = {}
-        """The cached default settings for each group type, since most groups have no configuration of their own."""
+        """The default settings for each group type. They are cached, because most groups have no configuration of their
+        own.
+        """
 
     def of_consumer_group(self, group_id: str) -> Timings:
         return self._of(group_id, _timings)

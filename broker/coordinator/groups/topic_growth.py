@@ -1,4 +1,4 @@
-"""Finds the partitions that were added to existing topics, by comparing this broker's metadata with its last version.
+"""Finds the partitions that were added to existing topics, by comparing each metadata image with the previous one.
 
 The metadata does not say when a partition was created. So a broker knows that a partition is new only if it was running
 when the topic grew, and only until it restarts.
@@ -16,7 +16,9 @@ from broker.metadata.image import TopicsImage
 from protocol.ids import Uuid
 
 RECENT_S: Final = 900.0
-"""How long added partitions are remembered, for shards that this broker takes over later."""
+"""How long this broker remembers that partitions were added to a topic. It needs this knowledge for groups whose
+coordinator it becomes later.
+"""
 RECENT_MAX: Final = 10_000
 
 
@@ -27,7 +29,7 @@ class AddedPartitions(NamedTuple):
 
 
 class TopicGrowth:
-    """Reports added partitions to `on_added`, each once."""
+    """Finds partitions that were added to existing topics, and reports each of them once to the callback `on_added`."""
 
     def __init__(
         self, topics: TopicMetadataCache, clock: Clock, on_added: Callable[[Sequence[AddedPartitions]], None]
@@ -39,9 +41,10 @@ class TopicGrowth:
         self._recent: deque[tuple[float, AddedPartitions]] = deque(maxlen=RECENT_MAX)
 
     def refresh(self) -> None:
-        """Compares the current metadata with that of the last call.
+        """Finds the partitions that were added to topics since the previous call, and reports them.
 
-        A request may call this too, because requests see new metadata before the coordinator is notified of it."""
+        A request may call this too, because requests see new metadata before the coordinator is notified of the change.
+        """
         image, known = self._topics.image, self._known.by_id
         if image is self._known:
             return
@@ -57,6 +60,6 @@ class TopicGrowth:
             self._on_added(added)
 
     def list_recent(self) -> list[AddedPartitions]:
-        """Returns the additions of the last RECENT_S seconds, the oldest first."""
+        """Returns the partitions that were added to topics in the last RECENT_S seconds, the oldest first."""
         since_s = self._clock.monotonic() - RECENT_S
         return [added for time_s, added in self._recent if time_s >= since_s]

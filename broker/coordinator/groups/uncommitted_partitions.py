@@ -1,7 +1,8 @@
-"""Keeps a rebalance that the coordinator starts from skipping records in partitions without a committed offset.
+"""Protects partitions without a committed offset when the coordinator itself starts a rebalance.
 
-After a rebalance, members begin such partitions at `auto.offset.reset`, which can skip records. So the coordinator
-first commits the start offset of each empty partition, and gives the group time to commit in the other partitions.
+After a rebalance, members start reading such partitions at `auto.offset.reset`, which can skip records. So the
+coordinator first commits the start offset of each empty partition, and gives the group time to commit in the other
+partitions.
 """
 
 from __future__ import annotations
@@ -20,13 +21,15 @@ from protocol.coordinator.serde import CoordinatorRecord
 from protocol.ids import TopicPartition, Uuid
 
 COMMIT_WAIT_MAX_MS: Final = 30_000
-"""The longest that a rebalance waits for a group's commits.
+"""The maximum time for which the coordinator delays a rebalance so that the members can commit offsets.
 
-Members may need their whole session timeout to reconnect, but a longer wait has a cost: whatever they read before the
+Members may need their whole session timeout to reconnect. But a longer delay has a cost: whatever they read before the
 rebalance is read again after it.
 """
 OFFSETS_PER_CHECK_MAX: Final = 1000
-"""The most start offsets that one check commits, since they are written as a single batch."""
+"""The maximum number of empty partitions whose start offsets are committed at once. The commits are written as a single
+batch.
+"""
 COOPERATIVE_ASSIGNOR: Final = "cooperative-sticky"
 """The name of the assignor whose members keep their positions through a rebalance."""
 
@@ -96,5 +99,5 @@ class UncommittedPartitions:
 
 
 def choose_commit_wait_ms(group: ClassicGroup) -> int:
-    """Returns how long a rebalance waits for the group's own commits."""
+    """Returns how long the coordinator delays a rebalance so that the group's members can commit offsets."""
     return min(max((each.session_timeout_ms for each in group.members.values()), default=0), COMMIT_WAIT_MAX_MS)

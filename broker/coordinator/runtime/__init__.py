@@ -1,1 +1,3 @@
-"""The runtime of all coordinators: it loads shards, appends their records and replies. Start with `shard.py`."""
+"""The runtime of all coordinators: it loads shards, appends their records, and sends their replies. Start with
+`shard.py`.
+"""

@@ -1,4 +1,4 @@
-"""Tracks a shard's written and committed offsets, and the replies that wait for a commit.
+"""Tracks how far a shard's log is written and committed, and holds the replies that wait for a commit.
 
 A reply waits for the records that its operation wrote. If the operation wrote none, the reply waits for the last
 records of the groups or transactional ids that the operation read.
@@ -63,7 +63,7 @@ class DeferredReplyQueue:
             _finish(heapq.heappop(self.by_offset), ErrorCode.NONE)
 
     def expire(self, now_s: float) -> int:
-        """Fails replies that have waited long enough with REQUEST_TIMED_OUT, and returns their number."""
+        """Fails each reply whose deadline has passed, with REQUEST_TIMED_OUT. Returns the number of failed replies."""
         count = 0
         while (deadline_s := self.next_deadline_s) is not None and deadline_s <= now_s:
             _finish(self._by_deadline.popleft(), ErrorCode.REQUEST_TIMED_OUT)
@@ -95,7 +95,9 @@ class CommitTracker:
         self._shared = context
         self._loaded_end_offset = 0
         self._last_offsets: dict[str, int] = {}
-        """The offset of the last record of each group or transactional id that has uncommitted records."""
+        """Maps a group id or transactional id to the log offset of its last record. Only ids with uncommitted records
+        have an entry.
+        """
         self._replies = DeferredReplyQueue()
         self._expiry: Alarm | None = None
 
@@ -109,7 +111,8 @@ class CommitTracker:
             self._last_offsets[entity] = offset
 
     def last_offset_of(self, saw: tuple[str, ...] | None) -> int:
-        """Returns the offset that must be committed before a reply may be sent, or -1 if there is none.
+        """Returns the log offset that the high watermark must pass before a reply is sent, or -1 if the reply need not
+        wait.
 
         `saw` names the groups or transactional ids whose state is in the reply. None means all of them.
         """
@@ -123,7 +126,10 @@ class CommitTracker:
         return last
 
     def when_committed(self, offset: int, finish: Callable[[ErrorCode], None]) -> None:
-        """Calls `finish` once: when the record at `offset` is committed, or with the error that ended the wait."""
+        """Calls `finish` with NONE when the record at `offset` is committed.
+
+        If the wait fails first, `finish` is called with the error instead.
+        """
         if offset < self.high_watermark:
             finish(ErrorCode.NONE)
             return

@@ -35,7 +35,7 @@ S = TypeVar("S", bound=CoordinatorShard)
 T = TypeVar("T")
 
 LISTED_AT_ONCE: Final = 1000
-"""How many groups or transactional ids one loop iteration lists."""
+"""How many groups or transactional ids a listing request handles in one iteration of the event loop."""
 
 logger = logging.getLogger(__name__)
 
@@ -67,7 +67,7 @@ class CoordinatorRuntime(Generic[S]):
         return self._shared.counters
 
     def elect(self, partition: int, leader_epoch: int) -> None:
-        """Starts loading a partition's shard, because this node has become its leader.
+        """Starts loading a partition's shard, because this node has become the partition's leader.
 
         If the node was already the leader, only the shard's leader epoch changes.
         """
@@ -79,7 +79,7 @@ class CoordinatorRuntime(Generic[S]):
             context.renew(leader_epoch)
 
     def resign(self, partition: int, leader_epoch: int | None) -> None:
-        """Unloads a partition's shard because this node stopped leading it, and fails its pending requests at once.
+        """Unloads a partition's shard because this node is no longer the leader. Fails pending requests at once.
 
         `leader_epoch` is None if the partition was deleted or its directory has failed.
         """
@@ -95,7 +95,9 @@ class CoordinatorRuntime(Generic[S]):
             self.resign(partition, None)
 
     def partitions(self) -> list[int]:
-        """Returns the partitions whose shards are on this node, in any state."""
+        """Returns the internal topic's partitions that have a shard on this node, whether or not the shard is
+        loaded.
+        """
         return list(self.contexts)
 
     def state(self, partition: int) -> ShardState | None:
@@ -108,7 +110,7 @@ class CoordinatorRuntime(Generic[S]):
         return None if context is None else context.leader_epoch
 
     def active_shard(self, partition: int) -> S | None:
-        """Returns the shard of a partition if it is loaded. The caller must not change it."""
+        """Returns a partition's shard, or None if the shard is not loaded. The caller must not change the shard."""
         context = self.contexts.get(partition)
         return None if context is None else context.shard
 
@@ -124,13 +126,13 @@ class CoordinatorRuntime(Generic[S]):
         complete: Completion[T],
         transaction: TransactionContext | None = None,
     ) -> None:
-        """Runs an operation on the partition's shard. Its records may belong to a transaction.
+        """Runs an operation on the partition's shard. The operation's records may belong to a `transaction`.
 
-        `complete` is called once: with the reply when all state that it shows is committed, or with an error. The error
-        may come from the operation or from the append, or be NOT_COORDINATOR or UNKNOWN_SERVER_ERROR. It is
-        COORDINATOR_LOAD_IN_PROGRESS if the shard does not finish loading soon. It is REQUEST_TIMED_OUT after the write
-        timeout, and the records may then still be committed later. `complete` must not start another operation before
-        it returns.
+        `complete` is called once, with a reply or an error. It gets the reply when all state that the reply shows is
+        committed. An error may come from the operation or from the append, or be NOT_COORDINATOR or
+        UNKNOWN_SERVER_ERROR. If the shard does not finish loading soon, the error is COORDINATOR_LOAD_IN_PROGRESS.
+        After the write timeout, the error is REQUEST_TIMED_OUT, and the records may still be committed later.
+        `complete` must not start another operation.
         """
         context = self.contexts.get(partition)
         if context is None:
@@ -163,7 +165,7 @@ class _Reply(msgspec.Struct, eq=False):
     error_for_client: Callable[[ErrorCode], ErrorCode]
     is_pending: bool = True
     result: Any = None
-    """The result, if the operation has completed at once, or else the future that waits for it."""
+    """The operation's result if the operation completed at once. Otherwise a future for that result."""
 
     def complete(self, error: ErrorCode, reply: Any) -> None:
         if error:
@@ -208,7 +210,7 @@ class Coordinator(Generic[S]):
     def on_resignation(self, partition: int, leader_epoch: int | None) -> None:
         """Unloads the shard of a partition that this node no longer leads.
 
-        This must be called before the partition's log is truncated or fetches from another leader. See
+        This must be called before this node truncates the partition's log or fetches from a new leader. See
         CoordinatorRuntime.resign.
         """
         self.runtime.resign(partition, leader_epoch)
@@ -261,8 +263,8 @@ class Coordinator(Generic[S]):
     ) -> tuple[ErrorCode, list[T]]:
         """Runs a listing operation over the ids that `ids_of` yields in every shard of this node.
 
-        Returns all items, or the first error. Each loop iteration handles a slice of one shard. Shards that are
-        unloaded meanwhile are left out.
+        Returns all items, or the first error. Each iteration of the event loop handles some of the ids of one shard.
+        Shards that are unloaded meanwhile are left out.
         """
         items: list[T] = []
         for partition in self.runtime.partitions():

@@ -35,7 +35,9 @@ RECORDS_BETWEEN_CLOCK_READS: Final = 32
 WINDOW_BYTES: Final = 128 * 1024
 """How many bytes of the log are scanned at a time for the latest record of each key."""
 KEYS_MAX: Final = 50_000
-"""The most keys that are collected before their records are replayed. That many take about 20 MB."""
+"""The maximum number of keys whose latest records the loader collects before it replays them. That many keys take about
+20 MB.
+"""
 
 LatestRecord: TypeAlias = tuple[int, int, bytes | None, bytes | None]
 """A key's latest record: its offset, timestamp, value, and the topic id in its header."""
@@ -64,9 +66,9 @@ class _Transactions:
 class LatestRecords:
     """Finds the last record of each key while a coordinator's log is loaded.
 
-    Coordinator logs are compacted, so these records alone determine the state. But compaction lags, and never
-    touches the active segment. There, a thousand groups may have a million commits, which take ten seconds or more
-    to decode and replay. Finding the last record of each key takes a microsecond per record.
+    Coordinator logs are compacted, so these records alone determine the state. But compaction lags, and never touches
+    the active segment. In that segment, a thousand groups may have a million commits, which take ten seconds or more to
+    decode and replay. Finding the last record of each key takes a microsecond per record.
 
     The outcome of each transaction is known before the first batch is read. Aborted records are skipped, committed
     ones are treated as ordinary records, and markers are not needed. Records of undecided transactions are kept as
@@ -83,7 +85,7 @@ class LatestRecords:
         self._aborted = _Transactions(())
 
     def expect(self, aborted: Iterable[AbortedTransaction]) -> None:
-        """Sets the aborted transactions that overlap the next batches, so that their records are skipped."""
+        """Tells the scan which aborted transactions overlap the next batches, so that it skips the aborted records."""
         self._aborted = _Transactions((each.producer_id, each.first_offset, each.last_offset) for each in aborted)
 
     def take(self, batches: memoryview, next_offset: int) -> tuple[int, int, int]:
@@ -108,7 +110,7 @@ class LatestRecords:
         return self._take_one(batches, next_offset)
 
     def pending(self) -> Iterator[tuple[int, bytes, LatestRecord]]:
-        """Yields the producer id, key and record of each pending record."""
+        """Yields (producer id, key, record) for the latest records of transactions that are still open."""
         for key, by_producer in self._pending.items():
             for producer_id, record in by_producer.items():
                 yield producer_id, key, record
@@ -202,7 +204,10 @@ class ShardLoader:
             )
 
     async def _take(self, data: Buffer) -> None:
-        """Collects the latest records of the complete batches in `data`, and replays them when there are many."""
+        """Collects each key's latest record from the complete batches in `data`.
+
+        The collected records are replayed whenever there are KEYS_MAX of them.
+        """
         view, position = memoryview(data), 0
         while (batch := read_batch(view, position, len(view))) is not None:
             window = view[position : position + max(WINDOW_BYTES, batch.size)]

@@ -1,10 +1,10 @@
 """The coordinators' interface to their log, which is a partition of an internal topic that this node leads.
 
-Every call has the leader epoch that it is for, and fails with NOT_LEADER_OR_FOLLOWER once the partition has a different
-epoch. Listeners get the high watermark with the epoch in which it was reached. After a leader change, this broker may
-truncate its coordinator's uncommitted records and then, as a follower, see the high watermark pass their offsets. The
-epoch keeps that from being mistaken for their commit (KAFKA-20634). Kafka's counterparts: PartitionWriter,
-CoordinatorPartitionWriter, CoordinatorLoaderImpl.
+Every call takes the leader epoch that the caller expects, and fails with NOT_LEADER_OR_FOLLOWER once the partition has
+a different epoch. Listeners get the high watermark with the epoch in which it was reached. After a leader change, this
+broker may truncate its coordinator's uncommitted records and then, as a follower, see the high watermark pass their
+offsets. Without the epoch, the coordinator would conclude that the truncated records were committed (KAFKA-20634).
+Kafka's counterparts: PartitionWriter, CoordinatorPartitionWriter, CoordinatorLoaderImpl.
 """
 
 from __future__ import annotations
@@ -53,8 +53,8 @@ class PartitionWriter(Protocol):
     ) -> bool:
         """Deletes the records below `offset`, provided that all records below `synced_offset` are on disk.
 
-        The later records replace the deleted ones, so they must be durable first. If they are not, this starts a sync
-        and returns False.
+        The later records replace the deleted ones, so they must be durable first. If they are not on disk yet, this
+        method starts a sync and returns False.
         """
         ...
 
@@ -71,18 +71,22 @@ class PartitionWriter(Protocol):
     def is_certainly_leader(self, topic_partition: TopicPartition) -> bool:
         """Whether this broker can be sure that it still leads the partition, without asking the controller.
 
-        Its metadata is not enough for that: a leader that is cut off from the network does not learn that it was
-        replaced.
+        The broker's metadata is not enough to be sure: a leader that is cut off from the network does not learn that it
+        was replaced.
         """
         ...
 
     def undecided(self, topic_partition: TopicPartition, leader_epoch: int) -> dict[int, int]:
-        """Returns the first offset of each open transaction (one without a marker), by producer id."""
+        """Returns the first offset of each transaction that has no commit or abort marker in the log yet, by producer
+        id.
+        """
         ...
 
     async def is_leader_per_controller(self, topic_partition: TopicPartition) -> bool:
-        """Whether the active controller knows of no other leader. Use this when `is_certainly_leader` is False, for
-        example while a follower is not fetching."""
+        """Asks the active controller whether this broker is still the partition's leader.
+
+        Use this when `is_certainly_leader` is False, for example while a follower is not fetching.
+        """
         ...
 
     def confirm_leadership(self, topic_partition: TopicPartition) -> ResultOrFuture[bool]:

@@ -1,8 +1,8 @@
-"""Publishers that notify the coordinators of leader changes in their internal topics, and of deleted topics.
+"""Metadata publishers that notify the coordinators of leader changes in their internal topics, and of deleted topics.
 
-The order of the publishers matters. `ResignationPublisher` runs before the replicas get a metadata change, so that
-pending requests fail before the log can be truncated or follow another leader. `ElectionPublisher` runs after the
-replicas, so that this broker already leads the log from which a shard is loaded. Counterpart:
+The order of the publishers matters. `ResignationPublisher` runs before the replica manager gets a metadata change, so
+that pending requests fail before the log can be truncated or follow another leader. `ElectionPublisher` runs after the
+replica manager, so that this broker already leads the log from which a shard is loaded. Counterpart:
 BrokerMetadataPublisher.updateCoordinator.
 """
 
@@ -71,7 +71,7 @@ class ElectionPublisher:
 
 
 class StartupPublisher:
-    """Starts a coordinator when the first metadata image arrives, passing it the partition count of its internal topic.
+    """Starts a coordinator when the first metadata image arrives, and passes the internal topic's partition count.
 
     If the topic does not exist yet, the configured count is passed, and the real count follows when the topic is
     created. This publisher must run before `ElectionPublisher`.
@@ -98,7 +98,7 @@ class StartupPublisher:
 
 
 class GroupTopicsPublisher(StartupPublisher):
-    """Starts the group coordinator, and tells it of new, extended and deleted topics."""
+    """Starts the group coordinator, and notifies it when topics are created, deleted or given more partitions."""
 
     def __init__(self, groups: TopicAwareCoordinator, partitions_configured: Callable[[], int]) -> None:
         super().__init__(GROUP_METADATA_TOPIC, groups, partitions_configured)

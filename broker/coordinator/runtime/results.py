@@ -36,7 +36,7 @@ async def _gather(outcomes: Sequence[ResultOrFuture[T]]) -> list[T]:
 async def query_in_batches(
     items: Sequence[K], size: int, ask: Callable[[Sequence[K]], ResultOrFuture[list[T]]]
 ) -> list[T]:
-    """Queries `size` items at a time, yielding to the event loop in between, and returns all results."""
+    """Calls `ask` with `size` items at a time, and returns all results. Yields to the event loop between the calls."""
     found: list[T] = []
     for some in slices(items, size):
         results = await resolve(ask(some))

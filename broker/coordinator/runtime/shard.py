@@ -1,10 +1,10 @@
-"""The interface between the runtime and the shards, the coordinators' state machines. Each shard has one partition of
-an internal topic.
+"""The interface between the coordinator runtime and its shards. A shard is the state machine of one partition of an
+internal topic.
 
 A shard is event-sourced. An operation reads the shard's state and returns a CoordinatorResult: the records to append, a
 reply, and the reply's dependencies. The runtime appends the records and then replays them. *Hard* state changes only in
 `replay` (or its equivalent in `EncodedRecords`), so a shard that is rebuilt from the log equals the one that wrote it.
-Where the log is compacted, the last record of each key has to be enough for that. *Soft* state (parked requests,
+If the log is compacted, the last record of each key must be enough to rebuild the shard. *Soft* state (parked requests,
 sessions, timers, a rebalance in progress) may change in operations, and is lost with leadership.
 
 Shards are pure. They get the time as `now_ms`, and use the timers and callbacks that they are given. Kafka's
@@ -32,9 +32,9 @@ TimerKey: TypeAlias = tuple[str, ...]
 
 
 class EncodedRecords(msgspec.Struct):
-    """Records of one group or transactional id that an operation has already encoded.
+    """Already encoded records that an operation returns. They all belong to one group or transactional id.
 
-    This saves creating an object for each record.
+    Returning encoded records saves creating an object for each record.
     """
 
     entity: str
@@ -42,8 +42,9 @@ class EncodedRecords(msgspec.Struct):
     payload: bytes
     """The encoded, uncompressed records of one batch, all with the batch's timestamp."""
     replay: Callable[[int, Any], None]
-    """A function that applies the records to the shard, given their first offset and the shard. It must have the same
-    effect as replaying the records one by one."""
+    """A function that applies the records to a shard. Its arguments are the first record's offset and the shard. It
+    must have the same effect as replaying the records one by one.
+    """
 
 
 class CoordinatorResult(msgspec.Struct, Generic[T], eq=False):
@@ -92,21 +93,22 @@ class TransactionMarker(msgspec.Struct, frozen=True):
 
 
 TimedOperation: TypeAlias = Callable[[int], CoordinatorResult[None]]
-"""An operation that a timer starts, given now_ms."""
+"""A shard operation that runs when a timer fires. Its argument is now_ms."""
 
 NOTHING: CoordinatorResult[None] = CoordinatorResult(None, saw=())
 
 
 class ShardTimers(Protocol):
-    """The timers of one shard. Each has a key. They end with the shard."""
+    """The timers of one shard, each identified by a key. All timers are cancelled when the shard is unloaded."""
 
     def schedule(self, key: TimerKey, delay_ms: int, operation: TimedOperation) -> None:
         """Schedules an operation after a delay, replacing any timer with the same key."""
         ...
 
     def run(self, key: TimerKey, operation: TimedOperation) -> None:
-        """Runs the operation now, as if its time had come. This must be called from the event loop, not from within
-        another operation."""
+        """Runs the operation now, as if a timer with this key had fired. This must be called from the event loop, not
+        from within another operation.
+        """
         ...
 
     def cancel(self, key: TimerKey) -> None: ...
@@ -114,8 +116,10 @@ class ShardTimers(Protocol):
 
 class CoordinatorShard(Protocol):
     def decode(self, key: Buffer, value: Buffer | None) -> CoordinatorRecord:
-        """Decodes a record of the log. Raises UnknownRecordTypeError for one that is to be skipped, and DecodeError for
-        a damaged one."""
+        """Decodes a record of the log. Raises DecodeError if the record is damaged.
+
+        Raises UnknownRecordTypeError if the record's type is unknown. The loader skips such records.
+        """
         ...
 
     def entity_of(self, record: CoordinatorRecord) -> str: ...
@@ -132,7 +136,9 @@ class CoordinatorShard(Protocol):
         ...
 
     def finish_loading(self, now_ms: int) -> Iterator[None]:
-        """Builds the soft state after the log was replayed. Each `yield` lets other tasks run."""
+        """Builds the state that is kept only in memory, after the log was replayed. Each `yield` lets other
+        tasks run.
+        """
         ...
 
     def on_unloaded(self) -> None:

@@ -1,8 +1,8 @@
 """Removes or replaces obsolete entries, such as expired offsets, from a shard in slices of a few milliseconds.
 
 A shard may have a million entries, so a scan takes many loop iterations. Requests run in between, so each candidate is
-rechecked in the iteration that removes it. Entries are removed in full batches, however few each slice finds, and the
-next slice waits until a batch is committed. An error ends the sweep, and the caller retries later.
+rechecked in the iteration that removes it. Obsolete entries are collected across slices until they fill a batch. The
+next slice then waits until that batch is committed. An error ends the sweep, and the caller retries later.
 """
 
 from __future__ import annotations
@@ -45,7 +45,10 @@ class Sweep(Generic[T]):
         self._removed = 0
 
     def run_slice(self, now_ms: int) -> CoordinatorResult[None]:
-        """Runs one slice of the sweep as an operation of the shard, and schedules the next."""
+        """Scans some of the shard's entries, and returns records that remove the obsolete ones once enough are found.
+
+        This runs as an operation of the shard, and schedules its own next run.
+        """
         is_last = self._scan()
         removals: list[Sequence[CoordinatorRecord]] = []
         if is_last or len(self._found) >= REMOVALS_PER_SLICE:

@@ -1,8 +1,9 @@
-"""The timers of a shard. Each has a key, and is replaced when the key is scheduled again. All end with the shard.
+"""The timers of a shard. Each timer has a key, and is replaced when the key is scheduled again. All timers are
+cancelled when the shard is unloaded.
 
-Every heartbeat prolongs a session, so that has to be cheap. So prolonging a timer only updates its stored deadline, and
-leaves the event loop's alarm unchanged. If the alarm fires before the stored deadline, it is set again for the
-remaining time. Kafka's counterpart: CoordinatorTimerImpl over the SystemTimer.
+Every heartbeat prolongs a session, so prolonging a timer has to be cheap. It therefore only updates its stored
+deadline, and leaves the event loop's alarm unchanged. If the alarm fires before the stored deadline, it is set again
+for the remaining time. Kafka's counterpart: CoordinatorTimerImpl over the SystemTimer.
 """
 
 from __future__ import annotations
@@ -31,14 +32,14 @@ class LoopAlarms:
     """Schedules callbacks on the running event loop, at deadlines that are measured by the node's clock.
 
     Thousands of callbacks may be due at once, for example for all members of a group, or in all shards after topics are
-    deleted. They are then spread over as many loop iterations as needed.
+    deleted. These callbacks are then spread over as many loop iterations as needed.
     """
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
         self._ringing: deque[_LoopAlarm] = deque()
         self._is_waiting = False
-        """Whether due alarms are deferred to the next loop iteration."""
+        """Whether alarms that are already due are waiting for the next iteration of the event loop."""
 
     def schedule(self, deadline_s: float, callback: Callable[[], None]) -> Alarm:
         delay_s = max(0.0, deadline_s - self._clock.monotonic())

@@ -4,7 +4,8 @@ Start with `share_shard.py`.
 
 A share partition is one partition of a topic as one share group sees it. Its state is a start offset, and the delivery
 state of the records from that offset on. The group coordinator initializes and deletes the state. The leader of the
-partition reads and writes it. Both ask through the `Persister`, because the share coordinator may be any broker.
+partition reads and writes it. Both send their calls through the `Persister`, because the share coordinator may be any
+broker.
 
 Two epochs fence old writers. The state epoch rises when the group's offsets are altered. The leader epoch rises when
 the partition gets a new leader.

@@ -29,7 +29,9 @@ from protocol.schema import Message
 class _MessageFormat(NamedTuple):
     api_key: int
     name: str
-    """The name prefix of the API's per-topic message classes."""
+    """The prefix of the names of the API's per-topic classes, which end in "Data" for requests and "Result" for
+    responses.
+    """
     response_fields: tuple[str, ...] = ()
     """The numeric fields of `StateResult` that the API's response carries."""
 
@@ -62,7 +64,10 @@ def request_of(kind: type[Call], group_id: str, calls: Mapping[SharePartitionKey
 
 
 def calls_in(request: Any) -> list[tuple[SharePartitionKey, Call]]:
-    """Returns the calls in a share coordinator request. A key may repeat, because Apache Kafka batches writes."""
+    """Returns (share partition, call) for each entry in a request to the share coordinator.
+
+    A share partition may appear more than once, because Apache Kafka batches writes.
+    """
     kind = _KINDS[request.SPEC.key]
 
     def call(partition: Any) -> Any:

@@ -1,11 +1,11 @@
-"""The client of the share coordinators, for the group coordinator and for the leaders of partitions.
+"""The client through which the group coordinator and partition leaders call the share coordinators.
 
-The coordinator of a key is the leader of a partition of `__share_group_state`, which the metadata names. The first call
-triggers the creation of that topic. The coordinator of this node is called without a connection.
+A share partition's key hashes to a partition of `__share_group_state`, whose leader is the key's coordinator. The first
+call triggers the creation of that topic. The coordinator of this node is called without a connection.
 
-Each key has one call in progress, and the others wait in their order. Writes that wait together become one write. A
-call is repeated while its coordinator is moving or loading, for `PATIENCE_S` at most. Retries are safe, because a
-repeated write never moves the start offset back. Counterparts: DefaultStatePersister, PersisterStateManager.
+Each key has at most one call in progress, and further calls for that key wait in a queue. Queued writes are merged into
+one write. A call is repeated while its coordinator is moving or loading, for `PATIENCE_S` at most. Retries are safe,
+because a repeated write never moves the start offset back. Counterparts: DefaultStatePersister, PersisterStateManager.
 """
 
 from __future__ import annotations
@@ -36,8 +36,9 @@ if TYPE_CHECKING:
     from broker.coordinator.share_state.remote_coordinator import CoordinatorConnection, RemoteCoordinator
 
 PATIENCE_S: Final = 20.0
-"""How long a call is retried. This is longer than it takes to fence a dead broker, but shorter than the clients'
-request timeout."""
+"""How long a call to the share coordinator is retried. This is longer than it takes to fence a dead broker, but shorter
+than the clients' request timeout.
+"""
 BACKOFF_S: Final = 0.01
 BACKOFF_MAX_S: Final = 0.5
 WAITING_MAX: Final = 10_000
@@ -124,7 +125,7 @@ class StatePersister:
         return future
 
     def close(self) -> None:
-        """Fails all calls."""
+        """Fails all pending calls, and closes the connections to other brokers."""
         self._is_closed = True
         queues, self._queues = self._queues, {}
         for queue in queues.values():
@@ -198,7 +199,7 @@ class StatePersister:
 
 
 def _merge_writes(queue: deque[_Pending]) -> None:
-    """Merges the writes at the head of a queue into one, as long as their epochs are equal."""
+    """Merges the writes at the head of a queue into one, as long as they have the same state epoch and leader epoch."""
     head, write = queue[0], queue[0].call
     if not isinstance(write, Write):
         return

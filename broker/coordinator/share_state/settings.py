@@ -15,7 +15,8 @@ class ShareStateSettings(NamedTuple):
     load_buffer_bytes: int = 5 * 1024 * 1024
     compression: int = 0
     records_between_prunings: int = 50_000
-    """The number of new records after which the log is pruned without waiting for the periodic pruning.
+    """The number of new records in a `__share_group_state` partition after which its obsolete records are deleted,
+    without waiting for the periodic pruning.
 
     This keeps loading fast, because a load replays the whole log. Kafka has no such limit.
     """

@@ -1,4 +1,6 @@
-"""The share coordinator as the handlers, the persister and the node see it. Counterpart: ShareCoordinatorService."""
+"""The share coordinator's interface for the request handlers, the persister and the node. Counterpart:
+ShareCoordinatorService.
+"""
 
 from __future__ import annotations
 

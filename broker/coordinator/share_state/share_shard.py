@@ -40,7 +40,8 @@ DONE: Final = StateResult()
 
 DeleteRecords: TypeAlias = Callable[[int, int], bool]
 """A function `(offset, synced_offset)` that deletes the log's records below `offset`, provided that all records below
-`synced_offset` are on disk. If they are not, it returns False."""
+`synced_offset` are on disk. The function returns False if they are not on disk yet.
+"""
 
 SYNC_WAIT_MS: Final = 1000
 _SWEEP: Final = ("share-sweep",)
@@ -51,10 +52,10 @@ _DELETE: Final = ("share-delete-records",)
 class LogPruner:
     """Keeps the log of a shard short. `__share_group_state` is not compacted, because updates build on each other.
 
-    All records before the oldest snapshot that is still needed can be deleted. A share partition without traffic
-    would keep that snapshot old forever, so it gets a new one periodically. The state of deleted topics gets a
-    tombstone. Counterparts: ShareCoordinatorOffsetsManager, snapshotColdPartitions and maybeCleanupShareState of the
-    shard.
+    All records before the oldest snapshot that is still needed can be deleted. A share partition without traffic would
+    keep its old snapshot forever and so block the deletion. It therefore gets a new snapshot periodically. The state of
+    deleted topics gets a tombstone. Counterparts: ShareCoordinatorOffsetsManager, snapshotColdPartitions and
+    maybeCleanupShareState of the shard.
     """
 
     def __init__(
@@ -73,7 +74,7 @@ class LogPruner:
         self._exists = exists
         self._delete_records = delete_records
         self._swept_offset = 0
-        """The end of the log at the last sweep."""
+        """The log end offset at the last pruning of the log."""
         self._pruned_offset = 0
         self._is_sweeping = False
         self._is_sweep_due = False
@@ -92,7 +93,7 @@ class LogPruner:
 
     @property
     def _records_max(self) -> int:
-        """The number of new records after which the log is pruned.
+        """The number of new records after which the shard's log is pruned, which deletes its obsolete records.
 
         Pruning may write a snapshot of each share partition. So this number grows with the number of share partitions,
         which keeps snapshots a small part of the log.
@@ -167,7 +168,8 @@ class ShareShard:
     ) -> None:
         """Creates an empty shard.
 
-        `exists` says whether the metadata has a key's partition. If so, `leader_epoch_of` returns its leader epoch.
+        `exists` says whether the topic partition in a share partition's key exists. If it does, `leader_epoch_of`
+        returns that partition's leader epoch.
         """
         self.states = StoredStates()
         self.pruning = LogPruner(self.states, settings, timers, exists, delete_records)
@@ -247,7 +249,7 @@ class ShareShard:
     def _read(self, key: SharePartitionKey, call: Read, now_ms: int) -> tuple[StateResult, CoordinatorRecord | None]:
         """Reads a share partition's state.
 
-        A read by a new leader also stores its epoch, which fences the old leader.
+        If the reader is a new leader of the partition, its leader epoch is stored. That fences the old leader.
         """
         _check_number(call.leader_epoch, "leader epoch")
         state = self._state_for_leader(key, call.leader_epoch, "Read")

@@ -27,7 +27,9 @@ class StoredState(msgspec.Struct, kw_only=True):
     written_ms: int = 0
     """When the last snapshot was written."""
     batches: list[StateBatch] = []
-    """The batches of the last snapshot and of the updates since. They are combined only for a read or a snapshot."""
+    """The offset ranges and their delivery states, from the last snapshot and all later updates. The ranges may
+    overlap. They are merged only for a read or a new snapshot.
+    """
     snapshot_offset: int = -1
     updates_count: int = 0
 
@@ -118,7 +120,9 @@ def tombstone(key: SharePartitionKey) -> CoordinatorRecord:
 
 
 def combine_batches(batches: Iterable[StateBatch], start_offset: int) -> list[StateBatch]:
-    """Combines batches that may overlap into the fewest disjoint ones, in order, from `start_offset` on.
+    """Merges overlapping state batches into a sorted list of as few disjoint batches as possible.
+
+    Offsets below `start_offset` are dropped.
 
     Where batches overlap, the higher delivery count wins, and then the higher state. So the order of the batches
     does not matter. Counterpart: PersisterStateBatchCombiner.

@@ -12,7 +12,9 @@ from protocol.errors import ErrorCode
 from protocol.ids import Uuid, uuid_from_string, uuid_to_string
 
 NO_START_OFFSET: Final = -1
-"""The start offset before the first fetch. `share.auto.offset.reset` then decides where the group begins."""
+"""The start offset of a share partition before its first fetch. `share.auto.offset.reset` then decides where the group
+begins.
+"""
 NO_COUNT: Final = -1
 
 
@@ -40,7 +42,7 @@ def state_partition_for(key: SharePartitionKey, partitions: int) -> int:
 
 
 class StateBatch(NamedTuple):
-    """Consecutive records with the same state and the same count of deliveries."""
+    """A range of consecutive records in a share partition that have the same delivery state and delivery count."""
 
     first_offset: int
     last_offset: int
@@ -49,7 +51,9 @@ class StateBatch(NamedTuple):
 
 
 class StateResult(NamedTuple):
-    """The response to any call. A call leaves the fields that do not concern it at their defaults."""
+    """The share coordinator's response to any kind of call. Fields that do not apply to the call keep their
+    defaults.
+    """
 
     error: ErrorCode = ErrorCode.NONE
     message: str | None = None
@@ -96,7 +100,8 @@ class Write(NamedTuple):
     batches: Sequence[StateBatch]
 
     def progress_after(self, start_offset: int, complete_count: int) -> tuple[int, int]:
-        """Returns (start offset, count of completed deliveries) after this write, given the values before it.
+        """Returns (start offset, count of completed deliveries) after this write, given the two values before the
+        write.
 
         The pair never moves backwards, so a write that arrives late or twice does no harm.
         """
@@ -117,8 +122,8 @@ Call: TypeAlias = Initialize | Read | Write | Delete | ReadSummary
 class Persister(Protocol):
     """The interface through which partition leaders read and write share state.
 
-    Calls for one key take effect in order. A future always gets a result. After COORDINATOR_NOT_AVAILABLE, a write may
-    still have happened.
+    Calls for one key take effect in order. A returned future never raises; errors are reported in its result. After
+    COORDINATOR_NOT_AVAILABLE, a write may still have happened.
     """
 
     def call(self, key: SharePartitionKey, call: Call) -> asyncio.Future[StateResult]: ...

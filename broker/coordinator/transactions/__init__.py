@@ -7,8 +7,8 @@
 changes only when its record is appended, so a change that could not be appended has no effect, and failures use up no
 epochs.
 
-`marker_sender.py` sends markers only after the decision is committed, also after a failover. It sends them until each
-leader has answered or the partition is deleted.
+`marker_sender.py` sends markers only after the decision is committed, also after a failover. It resends the markers
+until each leader has answered or the partition is deleted.
 
 The first records of a transaction in a partition must be verified with the coordinator (`transaction_verifier.py`). The
 log issues a token (a guard) before the coordinator is asked, and the append must present that token. A marker that is

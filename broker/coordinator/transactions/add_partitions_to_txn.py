@@ -1,10 +1,11 @@
 """Asks transaction coordinators to verify that partitions are part of a transaction, or to add them.
 
-A partition's leader asks before a producer's first append to it in a transaction (KIP-890). Newer clients leave adding
-the partition to this broker; for older ones it only verifies. The coordinator is the leader of the
-`__transaction_state` partition that the transactional id hashes to. Each remote broker has one request in flight, and
-calls that arrive meanwhile are batched into the next. A request has one entry per transactional id. A new call replaces
-a queued call with the same or an older producer epoch, because the producer has given up on the queued one.
+A partition's leader asks before a producer's first append to it in a transaction (KIP-890). For newer clients, the
+coordinator is asked to add the partition. Older clients add it themselves, so for them the coordinator only verifies.
+The coordinator is the leader of the `__transaction_state` partition that the transactional id hashes to. Each remote
+broker has one request in flight, and calls that arrive meanwhile are batched into the next. A request has one entry per
+transactional id. A new call replaces a queued call with the same or an older producer epoch, because the producer has
+given up on the queued one.
 
 Without a response the error is NETWORK_EXCEPTION, which makes the producer retry. Counterpart:
 AddPartitionsToTxnManager.
@@ -32,7 +33,7 @@ from protocol.schema import Message, UnsupportedVersionError
 logger = logging.getLogger(__name__)
 
 Errors = Mapping[TopicPartition, ErrorCode]
-"""The errors of partitions that are not part of the transaction."""
+"""The error code of each partition that could not be verified or added to the transaction."""
 
 RequestTransaction = AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction
 
@@ -54,7 +55,7 @@ class _PendingRequest:
     partitions: Collection[TopicPartition]
     operation: SupportedOperation
     deferred: Deferred[Errors] = field(default_factory=Deferred)
-    """The request's eventual result. Only the first one that is set counts."""
+    """The request's eventual result. If a result is set more than once, only the first counts."""
 
     def fail(self, code: ErrorCode) -> None:
         self.deferred.give(dict.fromkeys(self.partitions, code))
@@ -99,7 +100,9 @@ class AddPartitionsToTxnManager:
     def ask(
         self, transaction: ProducerTransaction, partitions: Collection[TopicPartition], operation: SupportedOperation
     ) -> ResultOrFuture[Errors]:
-        """Asks the transaction's coordinator to verify or add partitions, and returns their errors for the producer."""
+        """Asks the transaction's coordinator to verify or add partitions, and returns the errors to report to the
+        producer.
+        """
 
         def for_producer(errors: Errors) -> Errors:
             if not any(errors.values()):
@@ -140,7 +143,7 @@ class AddPartitionsToTxnManager:
 
 
 class _BrokerQueue:
-    """The pending requests for another broker."""
+    """The AddPartitionsToTxn requests that are pending for the coordinator on one remote broker."""
 
     def __init__(self, endpoint: Endpoint, connection: CoordinatorConnection) -> None:
         self.endpoint = endpoint
@@ -223,7 +226,7 @@ def _complete_requests(response: AddPartitionsToTxnResponse, requests: Mapping[s
 
 
 def _error_for_producer(code: ErrorCode, operation: SupportedOperation) -> ErrorCode:
-    """Translates a coordinator's error into one that the producer's version understands."""
+    """Translates a coordinator's error into an error that the producer understands, given its request version."""
     if code == ErrorCode.PRODUCER_FENCED:
         return ErrorCode.INVALID_PRODUCER_EPOCH
     if code == ErrorCode.TRANSACTION_ABORTABLE and operation is SupportedOperation.VERIFY:

@@ -1,8 +1,8 @@
-"""Decides on requests about a transaction: the result is its next state, or an error.
+"""Decides how a request, such as EndTxn, changes a transaction. The result is the next state or an error.
 
 The functions are pure. Each takes the state of a transactional id and returns the next one, or an error. The error code
 NONE means that the request is a retry of one that has already succeeded. Producer ids come from `take_producer_id`. If
-it has none left, the error is COORDINATOR_LOAD_IN_PROGRESS, which clients retry.
+that function has no ids left, the error is COORDINATOR_LOAD_IN_PROGRESS, which clients retry.
 
 There is one difference from Kafka. While a change is being replicated, Kafka's coordinator rejects all further changes
 with CONCURRENT_TRANSACTIONS. That happens even when a producer adds two partitions at the same time. Here the second
@@ -89,7 +89,7 @@ def _may_be(transaction: Transaction, expected: ProducerIdAndEpoch) -> bool:
 
 
 def _is_next(transaction: Transaction, producer: ProducerIdAndEpoch) -> bool:
-    """Whether `producer` is the id and epoch of the next transaction, while the current one is still being completed.
+    """Whether the current transaction is still being completed, and `producer` is the next transaction's id and epoch.
 
     A request with that identity has to wait until the markers are written. The next transaction uses the next epoch, or
     a new producer id if the old id has run out of epochs.
@@ -183,8 +183,9 @@ def _end_with_bump(
     A request with the current epoch ends the current transaction. A request with the previous epoch is a retry,
     provided that a version 2 client ended the last transaction.
 
-    If an older client ended the last transaction, the epoch is higher because that client has replaced the sender. So
-    the sender is fenced. Kafka does not check this, and both clients end up with the same epoch.
+    Suppose instead that a client from before version 2 ended the last transaction. Its EndTxn did not bump the epoch,
+    so the higher epoch shows that this client has replaced the sender. The sender is therefore fenced. Kafka does not
+    check this, and both clients end up with the same epoch.
     """
     if _is_next(transaction, producer):
         return ErrorCode.CONCURRENT_TRANSACTIONS

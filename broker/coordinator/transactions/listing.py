@@ -16,15 +16,17 @@ from broker.coordinator.transactions.transaction import (
 class ListFilter(NamedTuple):
     """The filters of a ListTransactions request, all of which must match.
 
-    A filter is unset if it is None, or for the duration, negative.
+    A filter that is None is not applied. Neither is a negative `duration_ms`.
     """
 
     states: frozenset[TransactionState] | None = None
     producer_ids: frozenset[int] | None = None
     duration_ms: int = -1
-    """The minimum age of a listed transaction. One that never began counts as very old, as in Kafka."""
+    """The minimum age of a listed transaction. A transactional id that never began a transaction counts as very old, as
+    in Kafka.
+    """
     matches: Callable[[str], bool] | None = None
-    """Says whether a transactional id is wanted."""
+    """A function that says whether a transactional id matches the request's pattern. None matches all ids."""
 
     def includes(self, transaction: Transaction, now_ms: int) -> bool:
         if self.producer_ids is not None and transaction.producer_id not in self.producer_ids:

@@ -3,14 +3,14 @@
 If the log is that of a data partition, an open transaction may have lost some of its records, and must not commit. So
 every undecided transaction that includes the partition is aborted, in a new producer epoch.
 
-If the log is the shard's own, the coordinator may have forgotten epochs, partitions and decisions. So it *retires*
-every producer id from before the loss: it gives the id the highest possible epoch, which fences its producer. The next
-producer gets a new id, and so cannot commit old records by accident.
+If the log is the shard's own, the coordinator may have forgotten epochs, partitions and decisions. So the coordinator
+*retires* every producer id from before the loss. It gives the id the highest possible epoch, which fences the producer.
+The next producer gets a new id, and so cannot commit old records by accident.
 
 The shard sends no markers for a retired id, because a marker ends whichever transaction is open in a partition, and
-that may be a later one than the shard remembers. Instead each partition's leader asks about its open transactions
-(open_transactions.py). The shard stores a `Commit` that says which records the producer's last commit included. An open
-transaction is committed only if that `Commit` covers it.
+that transaction may be newer than the one that the shard remembers. Instead each partition's leader asks about its open
+transactions (open_transactions.py). The shard stores a `Commit` that says which records the producer's last commit
+included. An open transaction is committed only if that `Commit` covers it.
 
 Everything follows from the log and the metadata, so the next coordinator continues an interrupted recovery.
 """
@@ -35,7 +35,10 @@ from protocol.ids import TopicPartition
 
 
 class LossRecovery:
-    """Tracks the transactional ids to fence or abort after a log loss, and tells leaders how transactions ended."""
+    """Tracks which transactional ids must be fenced or aborted after a log has lost records.
+
+    It also tells partition leaders whether their open transactions were committed or aborted.
+    """
 
     def __init__(self, log: TopicPartition, transactions: Mapping[str, Transaction], partitions: Partitions) -> None:
         self._transactions = transactions
@@ -44,8 +47,8 @@ class LossRecovery:
         self.to_retire: dict[str, None] = {}
         self.to_abort: dict[str, None] = {}
         self._marked: set[str] = set()
-        """The transactional ids in `to_retire` whose last commit has its marker in every partition. Their producer ids
-        can now be safely fenced.
+        """The transactional ids that are waiting to be fenced (`to_retire`), and whose last commit marker is written in
+        every partition. Their producer ids can now be safely fenced.
         """
         self._is_loaded = False
 
@@ -67,7 +70,8 @@ class LossRecovery:
             self.to_retire[transactional_id] = None
 
     def on_loaded(self, transaction: Transaction) -> bool:
-        """Plans the recovery of a newly loaded transaction, if a log has lost records that concern it.
+        """Plans the recovery of a newly loaded transaction, if this shard's log or one of the transaction's partitions
+        has lost records.
 
         Returns True if the shard may end the transaction as usual, by sending markers. Returns False if the partitions'
         leaders will end it instead.
@@ -88,7 +92,8 @@ class LossRecovery:
         """Polls the partitions of a committed transaction until all have written the commit marker.
 
         Until then, the transactional id gets no new producer. A partition without the marker learns the outcome from
-        the stored `Commit`. Only the latest `Commit` is stored, so a new producer could overwrite it too early.
+        the stored `Commit`, which describes the id's last committed transaction. A new producer's commit would
+        overwrite that `Commit` too early.
         """
 
         def accept(found: CheckResult) -> bool:
@@ -149,7 +154,7 @@ class LossRecovery:
 
 
 def _is_commit_without_evidence(transaction: Transaction) -> bool:
-    """Whether the transaction is in PREPARE_COMMIT without a stored `Commit`, which would identify its records.
+    """Whether the transaction is in PREPARE_COMMIT but has no stored `Commit` that says which records it includes.
 
     Apache Kafka, older releases and transaction.version 0 store no `Commit`. Such a transaction is completed with
     ordinary commit markers. Some partitions may have their marker already, so an abort could leave it half committed.

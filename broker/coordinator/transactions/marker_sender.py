@@ -1,10 +1,10 @@
-"""Sends markers to the leaders of partitions until each of them has written them.
+"""Sends transaction markers to partition leaders, and retries until every leader has written its markers.
 
 A transaction's partitions are grouped by leader. Each other broker gets one request at a time, with all markers that
-have come since the one before. Leaders in this process are called without a connection. Markers that fail are grouped
-again after a pause, or as soon as the metadata changes, because another broker may lead by then. A partition that is
-gone from the metadata needs no marker. One without a leader gets its marker once it has a leader. Kafka drops such
-markers, and leaves transactions in the partition that never end.
+were queued since the previous request. Leaders in this process are called without a connection. Markers that fail are
+grouped again after a pause, or as soon as the metadata changes, because another broker may lead by then. A partition
+that is gone from the metadata needs no marker. A partition without a leader gets its marker once it has a leader. Kafka
+drops such markers, and leaves transactions in the partition that never end.
 
 A partition may refuse a marker because it knows a later epoch. If this coordinator's epoch has risen since it sent the
 marker, the marker is sent again. Otherwise the transaction stays incomplete until the coordinator is loaded again, as
@@ -53,7 +53,7 @@ NO_LEADER: Final = -1
 
 class MarkerStatus(Enum):
     WRITTEN = "written"
-    """The marker is written, or need not be, because the partition cannot have records of the transaction."""
+    """The marker is written. Or no marker is needed, because the partition cannot have records of the transaction."""
     RETRY = "retry"
     REFUSED = "refused"
     """The marker was rejected, because the partition knows a later producer or coordinator epoch."""
@@ -66,7 +66,9 @@ _STATUS_BY_ERROR: Final = {
     ErrorCode.INVALID_PRODUCER_EPOCH: MarkerStatus.REFUSED,
     ErrorCode.TRANSACTION_COORDINATOR_FENCED: MarkerStatus.REFUSED,
 }
-"""The status of a marker for each error code. All other errors are retried, although they are fatal in Kafka."""
+"""Maps an error code in a WriteTxnMarkers response to the marker's status. All other errors are retried, although they
+are fatal in Kafka.
+"""
 
 
 class MarkerEntry:
@@ -140,7 +142,9 @@ class LocalMarkers(Protocol):
     """Writes transaction markers to the partitions that this broker leads."""
 
     def write_markers(self, markers: Sequence[PartitionMarker]) -> ResultOrFuture[MarkerErrors]:
-        """Appends markers, and returns an error code for each partition once they are replicated. It never raises."""
+        """Appends markers, and returns an error code for each partition once they are replicated. Never raises an
+        exception.
+        """
         ...
 
 
@@ -174,8 +178,8 @@ class MarkerSender:
 
     @property
     def waiting_count(self) -> int:
-        """The number of markers that are waiting for a retry, because their leader is unknown or failed to write
-        them.
+        """The number of markers that are waiting for a retry, because the partition's leader is unknown or the write
+        failed.
         """
         return len(self._waiting)
 
@@ -289,7 +293,7 @@ class MarkerSender:
         local_response.add_done_callback(on_done)
 
     def ready(self, entries: Iterable[MarkerEntry]) -> list[MarkerEntry]:
-        """Returns the entries that still need sending, after setting the current coordinator epoch in each."""
+        """Returns the markers in `entries` that must still be sent, and sets the current coordinator epoch in each."""
         wanted = []
         for entry in entries:
             epoch = entry.pending.coordinator_epoch()
@@ -332,12 +336,14 @@ class MarkerSender:
         return epoch is not None and entry.coordinator_epoch < epoch
 
     def failed(self, entries: Iterable[MarkerEntry]) -> None:
-        """Schedules markers to be sent again, because their request got no response and they may not be written."""
+        """Schedules markers to be sent again, after their request got no response. The leader may not have written
+        them.
+        """
         self._send_later(entry for entry in entries if not entry.pending.is_cancelled)
 
 
 class _MarkerQueue:
-    """The markers for one other broker."""
+    """The queue of transaction markers to send to one remote broker."""
 
     def __init__(self, endpoint: Endpoint, peer: Peer, sender: MarkerSender) -> None:
         self.endpoint = endpoint
@@ -356,7 +362,8 @@ class _MarkerQueue:
     def take_if(self, condition: Callable[[MarkerEntry], bool]) -> list[MarkerEntry]:
         """Removes and returns the queued entries that meet a condition.
 
-        The request in flight is cancelled if all of its entries meet the condition too. Its broker may never respond.
+        The request in flight is cancelled if all of its entries meet the condition too, because the remote broker may
+        never respond.
         """
         taken = [entry for entry in self._queue if condition(entry)]
         if taken:

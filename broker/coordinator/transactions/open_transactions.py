@@ -1,9 +1,9 @@
 """Ends the transactions that remain open in this broker's partitions because a log has lost records.
 
 A partition may have lost a marker, or a coordinator may have lost its record of the transaction. A partition's log has
-producer ids but no transactional ids, so its leader cannot tell which coordinator is responsible, and asks all of them
-(loss_recovery.py). A producer counts as unknown only once every shard has replied. This metadata publisher runs after
-the coordinators' elections.
+producer ids but no transactional ids, so the leader cannot tell which coordinator is responsible. It asks all
+coordinators (loss_recovery.py). A producer counts as unknown only once every shard has replied. This module is a
+metadata publisher, and runs after the publishers that elect the coordinators.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ LATE_APPEND_S: Final = 30.0
 """How long to wait before open transactions are checked a second time, after a coordinator's log has lost records.
 
 The coordinator may have allowed an append just before the loss. If that append is still waiting for a slow disk, the
-first check misses its transaction.
+first check does not see the transaction as open.
 """
 ASKED_AT_ONCE: Final = 200
 
@@ -73,7 +73,11 @@ class OpenTransactions:
                 each.cancel()
 
     def serve(self, call: Call) -> ResultOrFuture[Reply]:
-        """Handles another broker's call to check partitions, or to find the outcomes of open transactions."""
+        """Handles a private call from another broker about open transactions.
+
+        A coordinator asks for a producer's open transactions in partitions that this broker leads. A partition leader
+        asks whether its open transactions were committed or aborted.
+        """
         if call.check is not None:
             return map_result(self._checks.check_here(call.check), Reply)
         return Reply() if call.find is None else asyncio.ensure_future(self._ask(self._node_id, call.find))

@@ -1,13 +1,14 @@
-"""Lets the transaction coordinator sync a transaction's partitions to disk, and find its first offset in each.
+"""Lets the transaction coordinator sync a transaction's partitions to disk, and find where the transaction begins in
+each.
 
-Without replication, only syncs protect a transaction from a power failure. To keep it atomic, these are synced in
-order: its records and offsets, the commit decision, the markers, and the completion record. The flusher combines the
-syncs of concurrent transactions.
+Without replication, only syncs protect a transaction from a power failure. To keep the transaction atomic, the
+following are synced in order: its records and offsets, the commit decision, the markers, and the completion record. The
+flusher combines the syncs of concurrent transactions.
 
 A step is skipped only if the leader's recovery point shows that the data is already synced. The flush settings are not
 trusted for this, because they differ between nodes and may change during a transaction. The first step always needs a
 round trip to the leaders, because the coordinator sees neither the transaction's last writes nor the settings under
-which each leader wrote them. With a single replica, adding partitions to a transaction also waits for a sync.
+which each leader made those writes. With a single replica, adding partitions to a transaction also waits for a sync.
 """
 
 from __future__ import annotations
@@ -46,7 +47,9 @@ class PartitionChecks:
         losses: Losses,
         is_synced: Callable[[str], bool] | None,
     ) -> None:
-        """Creates the checker. `is_synced` says whether a topic has flush.messages=1; None turns off all syncing."""
+        """Creates the checker. The function `is_synced` says whether a topic has flush.messages=1. If `is_synced` is
+        None, nothing is synced.
+        """
         self._node_id = node_id
         self._replicas = replicas
         self.image = image
@@ -112,7 +115,7 @@ class PartitionChecks:
         return (await self.send(leader, Call(check=call))).checked
 
     async def send(self, broker_id: int, call: Call) -> Reply:
-        """Sends a call to another broker in a WriteTxnMarkers tagged field.
+        """Sends a private call to another broker, as a tagged field of an otherwise empty WriteTxnMarkers request.
 
         Returns an empty reply after any failure.
         """

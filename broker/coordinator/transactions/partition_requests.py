@@ -1,8 +1,8 @@
 """Handles AddPartitionsToTxn in the format of version 4 and later. One request may have several transactions, which may
 belong to different shards of this coordinator.
 
-The callers are the API's handler and the partition leaders in this process, which need no connection. Counterpart: the
-inner part of KafkaApis.handleAddPartitionsToTxnRequest.
+It is called by the API's handler, and directly by the partition leaders in this process. Counterpart: the inner part of
+KafkaApis.handleAddPartitionsToTxnRequest.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ Errors: TypeAlias = Mapping[TopicPartition, ErrorCode]
 
 class PartitionRequests:
     def __init__(self, coordinator: TransactionCoordinator, exists: Callable[[TopicPartition], bool]) -> None:
-        """Creates the AddPartitionsToTxn handler. `exists` says whether the metadata has a partition."""
+        """Creates the AddPartitionsToTxn handler. `exists` says whether a given partition is in the metadata."""
         self._coordinator = coordinator
         self._exists = exists
 
@@ -43,8 +43,8 @@ class PartitionRequests:
     ) -> ResultOrFuture[AddPartitionsToTxnResponse]:
         """Handles an AddPartitionsToTxn request.
 
-        `version` is the one that the client sent, and determines the error codes. `refused` are the topics to which the
-        producer may not write.
+        `version` is the request version that the client sent, and determines the error codes. `refused` has the topics
+        that the producer is not authorized to write to.
         """
 
         def respond(results: Sequence[Errors]) -> AddPartitionsToTxnResponse:
@@ -79,7 +79,7 @@ class PartitionRequests:
         version: int = NEWEST_VERSION,
         refused: Collection[str] = (),
     ) -> ResultOrFuture[Errors]:
-        """Adds partitions to one transaction, or only verifies them, and returns an error code for each."""
+        """Adds partitions to one transaction, or only verifies them, and returns an error code for each partition."""
         if refused or not all(map(self._exists, partitions)):
             problems = {each: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION for each in partitions if not self._exists(each)}
             problems |= {each: ErrorCode.TOPIC_AUTHORIZATION_FAILED for each in partitions if each.topic in refused}
@@ -110,7 +110,8 @@ def _results(
 ) -> list[AddPartitionsToTxnResponse.AddPartitionsToTxnTopicResult]:
     """Groups the partitions' error codes by topic, for the response.
 
-    A requested topic without partitions gets an empty entry. As in Kafka, it gets no entry in a `verify_only` request.
+    A requested topic without partitions gets an empty entry. If the request is `verify_only`, such a topic is left out,
+    as in Kafka.
     """
     result = AddPartitionsToTxnResponse
     topics: dict[str, list[AddPartitionsToTxnResponse.AddPartitionsToTxnPartitionResult]]

@@ -24,17 +24,22 @@ class Partitions(Protocol):
     def can_recover(self) -> bool:
         """Whether all unfenced brokers support the recovery of transactions after a log has lost records.
 
-        Such a broker reports its open transactions, and ends those that would otherwise stay open forever.
+        A broker with this support reports its open transactions, and ends the ones that would otherwise stay open
+        forever.
         """
         ...
 
     def needs_sync(self, partitions: Iterable[TopicPartition]) -> bool:
-        """Whether a transaction over these partitions must be synced to disk, because one of its topics or
-        `__transaction_state` has flush.messages=1."""
+        """Whether a transaction over these partitions must be synced to disk.
+
+        That is the case if `__transaction_state` or one of the transaction's topics has flush.messages=1.
+        """
         ...
 
     def is_synced_and_replicated(self, partition: TopicPartition) -> bool:
-        """Whether this broker leads the partition, has followers, and has all its committed records on disk."""
+        """Whether this broker leads the partition, the partition has followers, and all committed records are
+        on disk.
+        """
         ...
 
     def surviving_end(self, partition: TopicPartition) -> int:
@@ -49,9 +54,10 @@ class Partitions(Protocol):
     def check(
         self, producer_id: int, partitions: Collection[TopicPartition], *, syncs: bool
     ) -> ResultOrFuture[CheckResult]:
-        """Returns the producer's open transactions in these partitions, syncing them first if `syncs` is set.
+        """Returns the producer's open transactions in these partitions, as reported by their leaders.
 
-        It makes one attempt, and never raises.
+        If `syncs` is set, the leaders first sync the partitions to disk. This method makes one attempt, and returns
+        None if that fails. It never raises.
         """
         ...
 

@@ -27,10 +27,11 @@ NO_PRODUCER_ID: Final = -1
 NO_PRODUCER_EPOCH: Final = -1
 NO_TIME: Final = -1
 EPOCH_MAX: Final = 2**15 - 1
-"""The highest producer epoch. It is never given to a client, so that a higher epoch is always left for fencing the
-client."""
+"""The highest producer epoch. This epoch is never given to a client, so that a higher epoch is always left for fencing
+the client.
+"""
 NO_TIMEOUT_MS: Final = 2**31 - 1
-"""The timeout of two-phase commit transactions (KIP-939), which are never aborted for their age."""
+"""The timeout of two-phase commit transactions (KIP-939), which is so long that they never time out."""
 EPOCH_BUMP_VERSION: Final = 2
 """The transaction.version from which every transaction has an epoch of its own."""
 
@@ -91,8 +92,8 @@ class Transaction(msgspec.Struct, frozen=True, kw_only=True):
     client_version: int = 0
     """The transaction.version that the client has used."""
     last_commit: Commit | None = None
-    """Says which records the last committed transaction included. A partition that has lost its commit marker needs
-    this to learn the outcome. It is kept until the next commit.
+    """Describes which records the last committed transaction included, and is kept until the next commit. A partition
+    that has lost its commit marker needs this description to learn that the transaction committed.
     """
 
     @property
@@ -137,7 +138,7 @@ def new_transaction(transactional_id: str, producer_id: int, timeout_ms: int, no
 def with_new_epoch(transaction: Transaction, epoch: int, last_epoch: int, timeout_ms: int, now_ms: int) -> Transaction:
     """Returns the state after an InitProducerId that keeps the producer id.
 
-    `epoch` is normally the next epoch. It is the current one if the producer retries after a lost response.
+    `epoch` is normally the next epoch. It is the current epoch if the producer retries after a lost response.
     """
     assert transaction.state.is_at_rest and epoch in (transaction.epoch, transaction.epoch + 1) and epoch < EPOCH_MAX
     return replace(
@@ -192,8 +193,8 @@ def prepare_end(
 ) -> Transaction:
     """Returns the transaction in PREPARE_COMMIT or PREPARE_ABORT. This decision cannot be taken back.
 
-    Transaction version 2 changes two things. This step also bumps the epoch. And a transaction without partitions may
-    be aborted, because the client may not know whether any were added.
+    Transaction version 2 differs in two ways. First, this function also bumps the epoch. Second, a transaction without
+    partitions may be aborted, because the client may not know whether any partitions were added.
     """
     assert state.is_prepared and not transaction.state.is_prepared
     assert transaction.state is TransactionState.ONGOING or state is TransactionState.PREPARE_ABORT
@@ -215,7 +216,8 @@ def prepare_end(
 
 
 def fence_producer(transaction: Transaction) -> Transaction:
-    """Returns the transaction with its epoch bumped, which fences the producer. The caller must then abort it.
+    """Returns the transaction with its epoch bumped, which fences the producer. The caller must then abort the
+    transaction.
 
     This is for transaction versions before 2, in which an abort does not bump the epoch by itself.
     """

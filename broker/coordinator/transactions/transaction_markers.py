@@ -1,10 +1,10 @@
-"""Writes the markers that end transactions, in the partitions that this broker leads. This is what WriteTxnMarkers asks
-for.
+"""Writes the markers that end transactions, in the partitions that this broker leads.
 
-A marker is a control batch of a producer. The leader appends it after the checks of producer_entry.py. The marker's
-producer epoch must not be older than the last one in the log, and from transaction version 2 on it must be newer. The
-coordinator that sends it must not have been replaced. The marker takes effect when the high watermark passes it. The
-group coordinator writes the markers of `__consumer_offsets`, because they change its state.
+This module handles WriteTxnMarkers requests. A marker is a control batch of a producer. The leader appends it after the
+checks of producer_entry.py. The marker's producer epoch must not be older than the last one in the log, and from
+transaction version 2 on it must be newer. The sending coordinator must not have been replaced. The marker takes effect
+when the high watermark passes it. The group coordinator writes the markers of `__consumer_offsets`, because they change
+its state.
 
 The transaction coordinator of this same broker calls `write_markers`, without a request. Counterpart:
 KafkaApis.handleWriteTxnMarkersRequest; KIP-98, KIP-890, KIP-1228.
@@ -157,7 +157,7 @@ class TransactionMarkers:
 
 
 class _MarkerWrites:
-    """The markers of one request, and their results so far."""
+    """The markers of one WriteTxnMarkers request, and the results of the writes so far."""
 
     def __init__(self, timeout_ms: Callable[[], int]) -> None:
         self._timeout_ms = timeout_ms
@@ -178,7 +178,10 @@ class _MarkerWrites:
         return finish
 
     def wait_for(self, replica: Replica, offset: int, finish: OnOutcome) -> None:
-        """Calls `finish` once the high watermark has passed the marker at `offset`, or with an error."""
+        """Calls `finish` when the high watermark has passed the marker at `offset`.
+
+        If the wait fails first, `finish` is called with the error.
+        """
         end_offset = offset + 1
         if replica.log.high_watermark >= end_offset:
             finish(replica.state.acknowledgement)

@@ -1,12 +1,12 @@
 """One partition of `__transaction_state` as a state machine: the transactional ids that hash to it.
 
-The log stores the Transaction of each id, and `hard_state` returns these. The progress of writing markers is kept only
-in memory.
+The log stores the Transaction of each id, and `hard_state` returns all of these Transactions. The progress of writing
+markers is kept only in memory.
 
-A prepared transaction is completed in three steps: its record is committed, its markers are written, and the record
-that says so is appended. After a load, the coordinator starts again from the first step. Markers are never sent
-before the decision is committed, because they cannot be taken back. Counterpart: TransactionStateManager, and half
-of TransactionCoordinator.
+A prepared transaction is completed in three steps: its record is committed, its markers are written, and a completion
+record is appended. After the shard is loaded, the coordinator starts again from the first step. Markers are never sent
+before the decision is committed, because they cannot be taken back. Counterpart: TransactionStateManager, and half of
+TransactionCoordinator.
 """
 
 from __future__ import annotations
@@ -131,13 +131,15 @@ class TransactionShard:
     ) -> None:
         """Creates an empty shard.
 
-        `transaction_version` returns the finalized feature level, and `coordinator_epoch` this partition's leader
-        epoch.
+        `transaction_version` returns the finalized feature level, and `coordinator_epoch` returns this partition's
+        leader epoch.
         """
         self.topic_partition = topic_partition
         self.transactions: dict[str, Transaction] = {}
         self.completing: dict[str, PendingMarkers] = {}
-        """The markers of each transactional id whose end is decided, but whose completion is not yet recorded."""
+        """The pending markers, by transactional id. An id has an entry from the time its commit or abort is decided
+        until its completion record is written.
+        """
         self._ongoing: dict[str, None] = {}
         self._settings = settings
         self._timers = timers
@@ -150,7 +152,7 @@ class TransactionShard:
         self._counters = counters
         self._refusals = refusals
         self._announced: dict[int, tuple[object, Transaction]] = {}
-        """The Transaction behind each record that the last operation built, keyed by the `id()` of the record's value.
+        """The Transactions that the last operation encoded as records. Each key is the `id()` of a record's value.
         Replay takes the Transaction from here instead of rebuilding it from the record.
         """
 
@@ -189,7 +191,7 @@ class TransactionShard:
         return ()
 
     def hard_state(self) -> dict[str, CoordinatorRecord]:
-        """Returns all state that comes from the log, in a form that can be compared."""
+        """Returns all of the shard's state that is rebuilt from the log, in a form that can be compared with `==`."""
         version = self._transaction_version()
         return {
             transactional_id: record_of(transaction, version)
@@ -244,8 +246,8 @@ class TransactionShard:
     def _is_busy(self, transactional_id: str) -> bool:
         """Whether requests for this transactional id must wait.
 
-        They wait during recovery from a data loss, and while the completion of the id's last transaction is being
-        synced.
+        Requests wait while the id is being recovered after a log has lost records. They also wait while the completion
+        of the id's last transaction is being synced to disk.
         """
         pending = self.completing.get(transactional_id)
         is_syncing = pending is not None and pending.is_synced and not pending.remaining
@@ -285,7 +287,7 @@ class TransactionShard:
     ) -> CoordinatorResult[ErrorCode]:
         """Adds partitions to a transaction.
 
-        If the producer's previous transaction is still being synced to disk, the coordinator delays the reply.
+        If the producer's previous transaction is still being synced to disk, `TransactionCoordinator` delays the reply.
         """
         if self.recovery.is_pending(transactional_id):
             return CoordinatorResult(_BUSY, saw=())
@@ -443,7 +445,7 @@ class TransactionShard:
     def _unsynced(self, partitions: Iterable[TopicPartition]) -> list[TopicPartition]:
         """Returns those of `partitions` that may not have synced the transaction's last record to disk yet.
 
-        That record must already be replicated. The result is empty if the transaction needs no syncs.
+        That record must already be replicated. Call this only for a transaction that must be synced.
         """
         is_synced = self._partitions.is_synced_and_replicated
         return [each for each in partitions if not is_synced(each)]
@@ -515,7 +517,7 @@ class TransactionShard:
         )
 
     def _abort_timed_out(self, transactional_ids: deque[str], now_ms: int) -> CoordinatorResult[None]:
-        """Takes some ids from the queue, and aborts their transactions if they have timed out.
+        """Takes some ids from the queue `transactional_ids`, and aborts their transactions if they have timed out.
 
         The rest of the queue is handled in later loop iterations.
         """
@@ -588,6 +590,6 @@ def _completion_key(pending: PendingMarkers) -> TimerKey:
 
 
 def _slice(transactional_ids: deque[str]) -> Sequence[str]:
-    """Removes and returns as many transactional ids from the queue as one loop iteration should handle."""
+    """Removes and returns as many transactional ids from the queue as one iteration of the event loop should handle."""
     count = min(len(transactional_ids), IDS_PER_SLICE)
     return [transactional_ids.popleft() for _ in range(count)]

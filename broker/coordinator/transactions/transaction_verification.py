@@ -1,4 +1,6 @@
-"""The types that produce, the group coordinator and the verifier share when records are appended in a transaction.
+"""The types for verifying a transaction before records are appended in it.
+
+The Produce handler, the group coordinator and the verifier share them.
 
 Counterparts: TransactionSupportedOperation of AddPartitionsToTxnManager; KIP-890.
 """
@@ -20,10 +22,10 @@ class SupportedOperation(Enum):
     """The operation that the client expects from the broker, derived from its request version."""
 
     VERIFY = "verify"
-    """The client has added the partition itself, and does not know TRANSACTION_ABORTABLE."""
+    """The client has added the partition to its transaction itself, and does not know TRANSACTION_ABORTABLE."""
     VERIFY_ABORTABLE = "verify, and report abortable errors"
     ADD = "add"
-    """The client leaves it to the broker to add the partition (transaction version 2)."""
+    """The client expects the broker to add the partition to the transaction (transaction version 2)."""
 
     def __init__(self, _: str) -> None:
         self.supports_epoch_bump = self.name == "ADD"
@@ -58,8 +60,10 @@ class Verifier(Protocol):
         *,
         asks_again: bool = False,
     ) -> Verifying:
-        """Verifies a transaction in the given partitions. Returns a value if no request is needed, else a coroutine.
-        `sequences` has the first sequence number to be appended to each partition. With `asks_again`, the verification
-        is retried for a short while if the producer's previous transaction is not complete yet.
+        """Verifies that the given partitions are part of the producer's open transaction.
+
+        Returns the result if it is available at once, and otherwise a coroutine. `sequences` has the first sequence
+        number to be appended to each partition. With `asks_again`, the verification is retried for a short while if the
+        producer's previous transaction is not complete yet.
         """
         ...

@@ -1,9 +1,9 @@
 """Verifies, before records are appended in a transaction, that the transaction is open (KIP-890).
 
-A log knows of a transaction once it has some of its records. So before the first append, the leader asks the
-transaction coordinator. Before it asks, it gets a token (a guard) from the log, and it must present that guard with the
-append. If the transaction ends meanwhile, the guard becomes invalid. So records never follow their transaction's
-marker, which would leave a hanging transaction.
+A log knows of a transaction only once the log has some of the transaction's records. So before the first append, the
+leader asks the transaction coordinator. Before it asks, it gets a token (a guard) from the log, and it must present
+that guard with the append. If the transaction ends meanwhile, the guard becomes invalid. So a transaction's records are
+never appended after its marker. Such records would leave a hanging transaction.
 
 Counterpart: ReplicaManager.maybeSendPartitionsToTransactionCoordinator and handleProduceAppend.
 """
@@ -82,7 +82,7 @@ class TransactionVerifier:
     async def _begin(
         self, transaction: ProducerTransaction, sequences: Mapping[TopicPartition, int], operation: SupportedOperation
     ) -> _PendingVerifications:
-        """Starts a verification in each partition's log.
+        """Starts a verification in each partition's log, and collects the tokens (guards) that the logs issue.
 
         If a write to a log is still in progress on a slow disk, this waits for it first. Both the write and the
         verification use the log's producer state.
@@ -118,8 +118,8 @@ class TransactionVerifier:
     ) -> VerificationResult:
         """Asks the coordinator to verify the partitions. With `asks_again`, it retries on CONCURRENT_TRANSACTIONS.
 
-        If the caller has already sent the first request, it passes that attempt and its pending response as
-        `requested`.
+        If the caller has already sent the first request, `requested` has that request's verifications and its pending
+        response.
         """
         config = self._config()
         timeout_s = min(config.add_partitions_to_txn_retry_backoff_max_ms, config.request_timeout_ms) / 1000
@@ -144,7 +144,7 @@ class TransactionVerifier:
 
 
 class _PendingVerifications:
-    """Verifications that have begun in the logs of their partitions."""
+    """The partitions in which a transaction is being verified, with the tokens (guards) that their logs have issued."""
 
     def __init__(self, transaction: ProducerTransaction, operation: SupportedOperation) -> None:
         self._transaction = transaction

@@ -68,11 +68,11 @@ class ClassicGroup:
     previous_state: GroupState = GroupState.DEAD
     generation_id: int = 0
     member_epochs: dict[str, int] = field(default_factory=dict)
-    """The generation that each member last received, by member id. It is set after a downgrade from a consumer group,
-    when a member's generation may be older than the group's.
+    """The generation that each member last received, by member id. It is set after a consumer group is downgraded to a
+    classic group, when a member's generation may be older than the group's.
 
-    The older generation is accepted until the next rebalance. Kafka rejects it, so the member loses its partitions and
-    its open transaction.
+    The older generation is accepted until the next rebalance. Kafka rejects the older generation, so the member loses
+    its partitions and its open transaction.
     """
     protocol_type: str | None = None
     protocol_name: str | None = None
@@ -86,7 +86,9 @@ class ClassicGroup:
     pending_join_members: dict[str, None] = field(default_factory=dict)
     """The member ids that were issued with MEMBER_ID_REQUIRED and have not joined yet, in order."""
     waiting_joins: dict[int, tuple[JoinGroupRequest, JoinReply]] = field(default_factory=dict)
-    """JoinGroup requests that are delayed until the members have sent all their protocols (waiting_joins.py)."""
+    """JoinGroup requests that cannot be accepted or rejected yet. They wait until the current members have sent their
+    full lists of protocols (waiting_joins.py).
+    """
     has_asked_for_protocols: bool = False
     pending_sync_members: dict[str, None] = field(default_factory=dict)
     assigned_generation: int = -1
@@ -185,15 +187,16 @@ class ClassicGroup:
 
     @property
     def is_rebalance_due(self) -> bool:
-        """Whether the group must rebalance because it was downgraded from a consumer group with unassigned partitions.
+        """Whether the group must rebalance because a downgrade from a consumer group has left partitions unassigned.
 
-        The group's record has no field for this, so it is stored as a missing state timestamp. Kafka does not store it
-        at all. After a failover in Kafka, those partitions stay unassigned until a member joins or leaves.
+        The group's record in the log has no field for this flag, so a missing state timestamp stands for True. Kafka
+        does not store the flag at all. After a failover in Kafka, those partitions stay unassigned until a member joins
+        or leaves.
         """
         return self.state is GroupState.STABLE and self.is_consumer_group and self.current_state_timestamp_ms is None
 
     def generation_of(self, member_id: str) -> int:
-        """Returns the generation that the member has been told."""
+        """Returns the generation id that the coordinator last sent to the member."""
         return self.member_epochs.get(member_id, self.generation_id)
 
     def check_generation(self, member_id: str, generation_id: int) -> None:
@@ -264,7 +267,7 @@ class ClassicGroup:
     def check_classic_join(self) -> None:
         """Does nothing, because a classic group is always open to classic members.
 
-        Their protocols are checked by `supports`.
+        The method `supports` checks the protocols of a joining member.
         """
 
     def check_commit(self, member: MemberIdentity, api_version: int, partitions: Iterable[TopicPartition]) -> None:
@@ -279,8 +282,8 @@ class ClassicGroup:
     def check_commit_in_transaction(self, member: MemberIdentity, partitions: Iterable[TopicPartition]) -> None:
         """Raises ApiError if the sender may not commit offsets in a transaction.
 
-        A request without a member id is accepted, because versions before 3 have no such field. Commits are also
-        accepted during a rebalance, until the next generation begins.
+        A request without a member id is accepted, because TxnOffsetCommit has no member id before version 3. Commits
+        are also accepted during a rebalance, until the next generation begins.
         """
         is_member = member.epoch >= 0 or bool(member.member_id) or member.group_instance_id is not None
         if is_member and not (member.epoch < 0 and self.is_empty):
@@ -403,7 +406,7 @@ class ClassicGroup:
             before(JoinGroupResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS, member_id=member.member_id))
 
     def replace_static(self, group_instance_id: str, old_id: str, new_id: str) -> ClassicMember:
-        """Replaces a static member's id. Pending requests under the old id fail with FENCED_INSTANCE_ID."""
+        """Replaces a static member's member id. Pending requests under the old id fail with FENCED_INSTANCE_ID."""
         old = self.members[old_id]
         self.respond_to_join(
             old,
@@ -478,7 +481,7 @@ class ClassicGroup:
         )
 
     def respond_to_join(self, member: ClassicMember, response: JoinGroupResponse) -> bool:
-        """Sends the response to a member's waiting JoinGroup request. Returns False if it has none."""
+        """Sends the response to a member's waiting JoinGroup request. Returns False if no request is waiting."""
         reply = member.awaiting_join
         if reply is None:
             return False
@@ -494,7 +497,9 @@ class ClassicGroup:
             self.respond_to_sync(member, SyncGroupResponse(error_code=error))
 
     def fail_waiting_joins(self, error: ErrorCode, group_instance_id: str | None = None) -> None:
-        """Fails the delayed JoinGroup requests: all of them, or only those with the given instance id."""
+        """Fails the JoinGroup requests in `waiting_joins` with `error`: all of them, or only those with the given
+        instance id.
+        """
         for number, (request, reply) in list(self.waiting_joins.items()):
             if group_instance_id in (None, request.group_instance_id):
                 del self.waiting_joins[number]

@@ -1,4 +1,5 @@
-"""The classic groups of a shard: replays their records, and starts their sessions after a load.
+"""The classic groups of a shard: replays the groups' records, and starts the members' sessions once the shard is
+loaded.
 
 A client that commits offsets without being a member creates a *simple* group, a classic group with offsets but no
 record of its own.

@@ -2,8 +2,8 @@
 
 In the classic protocol, the group's leader has to notice new partitions. That can fail in three ways. A static leader
 that rejoins with an old JoinGroup version is not told that it is the leader (KAFKA-13435). After a downgrade from a
-consumer group, no member is told so. And some clients never check for new partitions. In Apache Kafka those partitions
-then stay unread.
+consumer group, no member is told that it is the leader. And some clients never check for new partitions. In Apache
+Kafka those partitions then stay unread.
 
 If the leader knows its role, the coordinator first gives it time to refresh its metadata. An earlier rebalance would
 often be wasted, because the leader would assign from its cached metadata. Each new partition causes at most one
@@ -32,7 +32,7 @@ from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTi
 from protocol.ids import TopicPartition
 
 CHECK_INTERVAL_MS: Final = 5000
-"""How often a group with new partitions is checked. It also gives other brokers time to learn of them."""
+"""How often a group with new partitions is checked. This delay also lets other brokers learn of the new partitions."""
 LEADER_WAIT_MS: Final = 330_000
 """How long a group's leader gets to notice new partitions: the default `metadata.max.age.ms` plus time to rejoin."""
 GROUPS_PER_SCAN: Final = 200
@@ -77,7 +77,9 @@ class GrowthRebalances:
         self._waits: dict[str, _Wait] = {}
 
     def on_topics_changed(self) -> None:
-        """Looks for affected groups after topics were created or extended."""
+        """Looks for groups whose subscribed topics have new partitions. Called after topics were created or partitions
+        were added.
+        """
         self._is_scan_due = True
         self._timers.schedule(SCAN_KEY, 0, self._scan)
 
@@ -117,9 +119,9 @@ class GrowthRebalances:
         return NOTHING
 
     def _check(self, group_id: str, now_ms: int) -> CoordinatorResult[None]:
-        """Checks whether a watched group has assigned its new partitions.
+        """Checks whether a group has assigned the partitions that were added to its topics.
 
-        If it has, the group is no longer watched. If not, this either waits longer or starts a rebalance.
+        If so, the periodic checks of the group end. If not, this method either waits longer or starts a rebalance.
         """
         wait = self._waits.pop(group_id)
         group = wait.group
@@ -168,11 +170,12 @@ class GrowthRebalances:
 
         Returns None when the group may rebalance. Otherwise returns a result with any offsets to commit.
 
-        In a partition without a committed offset, a rebalance would reset the member's position. If such a partition is
-        empty, this method commits its start offset. If it has records, this method waits for the group to commit.
+        In a partition without a committed offset, a rebalance would reset the member's position. If that partition is
+        empty, this method commits its start offset. If the partition has records, this method waits for the group to
+        commit.
 
-        A group that has never committed is not delayed and gets no commits. It would rewind to those offsets at every
-        restart.
+        A group that has never committed is not delayed, and this method commits nothing for it. Such a group would
+        never update the committed offsets, and so would rewind to them at every restart.
         """
         group, uncommitted = wait.group, self._uncommitted
         if group.protocol_name == COOPERATIVE_ASSIGNOR or not uncommitted.has_commits(group.group_id):

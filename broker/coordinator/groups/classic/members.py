@@ -39,7 +39,7 @@ _VERSION: Final = struct.Struct(">h")
 
 
 class MemberSettings(NamedTuple):
-    """The settings of a member. Each JoinGroup has all of them, and replaces the earlier ones."""
+    """The settings that a member sends in each JoinGroup request. They replace the member's earlier settings."""
 
     client_id: str
     client_host: str
@@ -64,7 +64,8 @@ class ClassicMember:
     has_all_protocols: bool = True
     """Whether all of the member's protocols are known.
 
-    The log stores only the group's protocol, so this is false for a loaded member until it rejoins.
+    The log stores only the protocol that the group has chosen. So this is False for a member that was loaded from the
+    log, until the member rejoins.
     """
     awaiting_join: JoinReply | None = None
     awaiting_sync: SyncReply | None = None
@@ -109,8 +110,8 @@ class ClassicMember:
     def has_satisfied_heartbeat(self) -> bool:
         """Whether the member needs no heartbeats now, because it is waiting for a JoinGroup or SyncGroup response.
 
-        This is always False for a new member, which does not know its id yet. If its client retries the JoinGroup, it
-        gets a second id, so the first id must be able to time out.
+        This is always False for a new member, which does not know its id yet. If the client retries the JoinGroup, the
+        client gets a second id. So the first id must be able to time out.
         """
         return not self.is_new and (self.awaiting_join is not None or self.awaiting_sync is not None)
 
@@ -150,14 +151,15 @@ def shares_protocol(names: Iterable[str], others: Collection[Collection[str]]) -
 def validates_positions(metadata: bytes | None) -> bool:
     """Whether a consumer detects log truncation by itself, using leader epochs (KIP-320).
 
-    `metadata` is the consumer's subscription. It has no field for this ability, so its version serves as a hint. Java,
-    librdkafka and franz-go send version 3 and detect truncation. Sarama sends at most version 2 and does not.
+    `metadata` is the consumer's subscription. No field of the subscription says whether the consumer detects
+    truncation, so the subscription's version serves as a hint. Java, librdkafka and franz-go send version 3 and detect
+    truncation. Sarama sends at most version 2 and does not.
     """
     return metadata is not None and len(metadata) >= _VERSION.size and _VERSION.unpack_from(metadata)[0] >= 3
 
 
 def subscribed_topics(metadata: Iterable[bytes | None]) -> frozenset[str] | None:
-    """Returns the topics of all members, or None if the metadata of one of them cannot be read."""
+    """Returns all topics that the members subscribe to, or None if any member's metadata cannot be parsed."""
     topics: set[str] = set()
     for each in metadata:
         if each is None or len(each) < _VERSION.size or _VERSION.unpack_from(each)[0] < 0:
@@ -180,7 +182,7 @@ def owned_partitions(metadata: Iterable[bytes | None]) -> set[tuple[str, int]]:
 
 
 def assigned_partitions(assignments: Iterable[bytes]) -> dict[str, set[int]] | None:
-    """Returns the partitions of all members by topic, or None if the assignment of one of them cannot be read."""
+    """Returns the assigned partition numbers by topic, or None if any member's assignment cannot be parsed."""
     partitions: dict[str, set[int]] = {}
     for each in assignments:
         if each == NO_ASSIGNMENT:

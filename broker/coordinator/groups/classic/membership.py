@@ -386,7 +386,7 @@ class Membership:
     # ---- Heartbeat
 
     def heartbeat(self, request: HeartbeatRequest, now_ms: int) -> CoordinatorResult[HeartbeatResponse]:
-        """Handles a Heartbeat. The response is immediate, and waits for no commit."""
+        """Handles a Heartbeat. The response does not wait for any record to be committed to the log."""
         group = self._groups.get(request.group_id)
         if group is None:
             raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID)
@@ -448,8 +448,8 @@ class Membership:
 def _is_compatible(group: ClassicGroup, sender: ClassicMember | None, request: JoinGroupRequest) -> bool | None:
     """Whether the JoinGroup request lists a protocol that all other members support.
 
-    Returns None if the answer depends on members whose protocols are not all known. If `sender` is already a member,
-    its old protocols are ignored, because the request replaces them.
+    Returns None if the answer is unknown, because the coordinator lacks the full protocol list of some members. If
+    `sender` is already a member, its old protocols are ignored, because the request replaces them.
     """
     names = [each.name for each in request.protocols]
     if group.supports(request.protocol_type, names):
@@ -506,7 +506,7 @@ def _protocols(request: JoinGroupRequest) -> Protocols:
 
 
 def _rebalance_timeout_ms(client: ClientInfo, request: JoinGroupRequest) -> int:
-    """Returns a JoinGroup's rebalance timeout. In version 0, the session timeout serves as that."""
+    """Returns a JoinGroup's rebalance timeout. Version 0 has no such field, so its session timeout is used."""
     return request.session_timeout_ms if client.api_version == 0 else request.rebalance_timeout_ms
 
 

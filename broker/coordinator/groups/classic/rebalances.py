@@ -34,10 +34,11 @@ RECORD_RETRY_MS: Final = 10_000
 REASON_MAX: Final = 500
 """The maximum stored length of a rebalance reason, part of which comes from clients."""
 RESET_WAIT_MS: Final = 3000
-"""How long a join phase is extended so that the members' offset resets can finish.
+"""How long the join phase of a rebalance is extended so that members can finish resetting their offsets
+(`auto.offset.reset`).
 
 librdkafka needs 1,500 ms to retry a reset against an Apache Kafka leader: two fetches and a backoff, of 500 ms each.
-This is twice that time.
+This value is twice that time.
 """
 
 
@@ -52,7 +53,7 @@ class ClassicRebalancer:
     # ---- sessions
 
     def start_session(self, group: ClassicGroup, member: ClassicMember, timeout_ms: int | None = None) -> None:
-        """Restarts a member's session, by default with the member's own timeout."""
+        """Restarts a member's session timer. `timeout_ms` defaults to the member's own session timeout."""
         self.await_heartbeat(
             group.group_id, member.member_id, member.session_timeout_ms if timeout_ms is None else timeout_ms
         )
@@ -93,7 +94,9 @@ class ClassicRebalancer:
         return self._complete_join_if_all_joined(group, now_ms)
 
     def drop(self, group: ClassicGroup, member: ClassicMember) -> None:
-        """Removes a member. Its waiting requests are answered with UNKNOWN_MEMBER_ID, so that it may join again."""
+        """Removes a member. Its waiting requests are answered with UNKNOWN_MEMBER_ID, so that the client may join
+        again.
+        """
         group.respond_to_join(member, JoinGroupResponse(error_code=ErrorCode.UNKNOWN_MEMBER_ID, member_id=""))
         group.respond_to_sync(member, SyncGroupResponse(error_code=ErrorCode.UNKNOWN_MEMBER_ID))
         group.remove(member.member_id)
@@ -114,7 +117,10 @@ class ClassicRebalancer:
         return self._complete_join_if_all_joined(group, now_ms)
 
     def cancel_phase_timers(self, group_id: str) -> None:
-        """Cancels a group's join and sync timers, so that they cannot fire after an upgrade and a later downgrade."""
+        """Cancels a group's join and sync timers, when a group of another type replaces it.
+
+        Otherwise, after an upgrade to a consumer group and a later downgrade, the old timers could still fire.
+        """
         self._timers.cancel(_join_key(group_id))
         self._timers.cancel(_sync_key(group_id))
 
@@ -126,7 +132,9 @@ class ClassicRebalancer:
         return self.maybe_complete_join(group, now_ms)
 
     def reload_offsets(self, group: ClassicGroup, reason: str, now_ms: int) -> CoordinatorResult[None]:
-        """Starts a rebalance so that members with invalid positions read the committed offsets again.
+        """Starts a rebalance that makes the members read their committed offsets again.
+
+        This is needed when their positions have become invalid, because a log lost records or a topic was recreated.
 
         The join phase is extended so that the members can finish any offset reset (`auto.offset.reset`). Otherwise
         librdkafka may retry an interrupted reset after the rebalance, and skip to the end of the log.
@@ -223,7 +231,8 @@ class ClassicRebalancer:
             logger.info("group %s: %s have not rejoined and are removed", group.group_id, ", ".join(absent))
 
     def _record_empty(self, group: ClassicGroup) -> CoordinatorResult[None]:
-        """Writes a record that says that the group is empty, and since when. Offset expiry is based on that time.
+        """Writes a record that says that the group is empty, with the time when it became empty. Offset expiry counts
+        from that time.
 
         A failed write is retried. Without the record, a new coordinator would load the previous members, and wait for
         them to time out.
@@ -282,7 +291,7 @@ class ClassicRebalancer:
         return self.prepare_rebalance(group, f"{', '.join(late)} sent no SyncGroup in time", now_ms)
 
     def complete_sync(self, group: ClassicGroup, assignments: dict[str, bytes], now_ms: int) -> None:
-        """Makes the group stable, once its assignment is committed."""
+        """Makes the group stable, once the record with its assignment is committed to the log."""
         for member in group.members.values():
             member.assignment = assignments.get(member.member_id, NO_ASSIGNMENT)
         self._respond_to_syncs(group, ErrorCode.NONE)

@@ -14,7 +14,7 @@ from protocol.coordinator.serde import CoordinatorRecord
 
 
 def group_metadata_record(group: ClassicGroup, assignments: Mapping[str, bytes], version: int) -> CoordinatorRecord:
-    """Makes the record of the current generation, with the given assignments."""
+    """Returns the `__consumer_offsets` record that stores the group's current generation with the given assignments."""
     members = []
     for member in group.members.values():
         assert group.protocol_name is not None
@@ -47,7 +47,7 @@ def replacement_record(group: ClassicGroup, version: int) -> CoordinatorRecord:
     """Returns the group record to write after a static member of a stable group has got a new id.
 
     If the group still needs a rebalance (`outdated_reason`), the record keeps the static members' old subscriptions. If
-    the coordinator fails before that rebalance, its successor can still see that a subscription has changed.
+    the coordinator fails before that rebalance, the next coordinator can still see that a subscription has changed.
     """
     record = group_metadata_record(group, {each.member_id: each.assignment for each in group.members.values()}, version)
     if group.outdated_reason is not None and group.stored is not None:

@@ -1,8 +1,8 @@
-"""Decides whether the assignment of a stable group is still current when one of its static members returns.
+"""Decides whether the assignment of a stable group is still current when a static member rejoins after a restart.
 
-Only consumers' topics and partitions are compared. The rest of a subscription changes with every restart: the owned
-partitions, the generation, and the user data of sticky assignors and of Kafka Streams. Metadata that cannot be parsed
-causes no rebalance.
+Only the subscribed topics and their partitions are compared, and only in groups of consumers. The rest of a
+subscription changes with every restart: the owned partitions, the generation, and the user data of sticky assignors and
+of Kafka Streams. Metadata that cannot be parsed causes no rebalance.
 
 Apache Kafka compares only the protocol's name (KAFKA-12759). So in Kafka, nobody reads a topic that the restarted
 consumer has added to its subscription. The same goes for a partition that was added while the group's leader was down.
@@ -18,7 +18,8 @@ from broker.metadata.image import TopicsImage
 def find_outdated_assignment(
     group: ClassicGroup, member: ClassicMember, protocols: Protocols, image: TopicsImage
 ) -> str | None:
-    """Returns why the group must rebalance when a static member returns, or None if it need not.
+    """Returns why the group must rebalance when a static member rejoins after a restart, or None if no rebalance is
+    needed.
 
     `member` is the stored member, and `protocols` are from its new JoinGroup.
     """

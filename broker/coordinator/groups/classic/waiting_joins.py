@@ -3,8 +3,8 @@
 The log stores only the protocol that a group has chosen, not the others that each member supports. So after a reload, a
 joining member that lacks the chosen protocol may still share another one with all members. Apache Kafka rejects it with
 INCONSISTENT_GROUP_PROTOCOL, which is fatal for clients. Here the group rebalances, which makes the members send their
-protocols again. The joining member stays outside the group until they have, so it can never cause a running member to
-be rejected.
+protocols again. The joining member stays outside the group until then, so it can never cause a running member to be
+rejected.
 """
 
 from __future__ import annotations
@@ -24,7 +24,10 @@ WAITING_PER_GROUP_MAX: Final = 100
 
 
 class WaitingJoins:
-    """Delays JoinGroup requests whose compatibility is unknown, and retries them during the join phase."""
+    """Delays a JoinGroup request while it is unknown whether the sender shares an assignor with the group.
+
+    The request is retried during the join phase of a rebalance.
+    """
 
     def __init__(self, rebalances: ClassicRebalancer, timers: ShardTimers) -> None:
         self._rebalances = rebalances

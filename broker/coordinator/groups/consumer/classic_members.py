@@ -1,4 +1,4 @@
-"""Members that use the classic protocol, in a consumer group: JoinGroup, SyncGroup, Heartbeat and LeaveGroup.
+"""Handles JoinGroup, SyncGroup, Heartbeat and LeaveGroup for the classic-protocol members of a consumer group.
 
 A classic member sees its member epoch as the generation id. When its assignment changes, the member is told to rejoin,
 and then gets its partitions from SyncGroup. It is never the leader, because the coordinator computes the assignment.
@@ -77,8 +77,8 @@ class ClassicMembers:
 
         The group needs a common protocol in case it is later downgraded to a classic group.
 
-        The coordinator may not know all protocols of some members. If the answer depends on them, the error is
-        retriable. Those members are then told to rejoin, which makes them send their protocols.
+        The coordinator may not know all protocols of some members. If the check cannot be decided without those
+        protocols, the error is retriable. Those members are then told to rejoin, which makes them send their protocols.
         """
         names = [each.name for each in request.protocols]
         if any(group.classic_protocols.get(name, 0) == group.classic_count for name in names):
@@ -150,8 +150,8 @@ class ClassicMembers:
     ) -> CoordinatorResult[None]:
         """Converts a consumer group to a classic group, because all its members now use the classic protocol.
 
-        This handles the case where the last consumer-protocol member is a static member that restarts with the classic
-        protocol. If all members already have their target assignment, no rebalance is needed.
+        This happens when a static member restarts with the classic protocol, and it was the last member that used the
+        consumer protocol. If all members already have their target assignment, no rebalance is needed.
         """
         assert change.present is not None
         is_stable = not (change.has_new_topics or change.has_new_pattern or self._is_assignment_stale(group)) and all(

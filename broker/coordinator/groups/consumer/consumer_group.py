@@ -31,7 +31,7 @@ logger = logging.getLogger(__name__)
 
 
 class ResolvedPattern(NamedTuple):
-    """The topics that a regular expression has matched."""
+    """The topics that matched the regular expression of a subscription."""
 
     topics: frozenset[str]
     metadata_offset: int
@@ -47,7 +47,9 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         self._settings = settings
         self._all_topics = topics
         self.owners: dict[Uuid, dict[int, str]] = {}
-        """The id of the member that owns each partition, including partitions that it has yet to revoke."""
+        """The id of the member that owns each partition, by topic id and partition number. A member owns a partition
+        until it has finished revoking it.
+        """
         self.patterns: dict[str, ResolvedPattern] = {}
         self.pattern_subscribers = ReferenceCounts()
         self.assignors = ReferenceCounts()
@@ -144,11 +146,17 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         return "consumer"
 
     def is_subscribed_to(self, topic: str) -> bool:
-        """Whether members may use the topic. A pattern that is not resolved yet may match any."""
+        """Whether members may be reading the topic.
+
+        This is True for every topic while a subscription's regular expression has not been matched against the topics
+        yet.
+        """
         return topic in self.subscribers or not self.pattern_subscribers.keys() <= self.patterns.keys()
 
     def topics_of(self, member: ConsumerMember) -> frozenset[str]:
-        """Returns the names of the topics that a member subscribes to. A pattern that is not resolved has none."""
+        """Returns the names of the topics that a member subscribes to. The member's regular expression adds topics only
+        after the coordinator has searched for its matches.
+        """
         if not member.pattern:
             return member.topics
         return member.topics | self.patterns.get(member.pattern, NOT_RESOLVED).topics
@@ -208,7 +216,8 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         """Returns the group's entry for DescribeGroups, or None if ConsumerGroupDescribe must be used instead.
 
         Kafka always requires ConsumerGroupDescribe. But that API is unavailable while the consumer protocol is
-        disabled, and tools could then not show the group at all. So in that case this returns an entry.
+        disabled, and tools could then not show the group at all. So this method returns an entry while that protocol is
+        disabled.
         """
         if self._settings.serves_consumer_protocol():
             return None

@@ -46,6 +46,8 @@ class ConsumerMember(ModernMember, frozen=True, kw_only=True):
         return () if self.classic is None else tuple(name for name, _ in self.classic.protocols)
 
     def owned_since(self, topic_id: Uuid, partition: int) -> int | None:
-        """Returns the epoch in which the member was assigned a partition, or None if it does not own it."""
+        """Returns the epoch in which the member was assigned a partition, or None if the member does not own the
+        partition.
+        """
         epoch = self.assigned.get(topic_id, _NONE).get(partition)
         return self.revoking.get(topic_id, _NONE).get(partition) if epoch is None else epoch

@@ -32,8 +32,10 @@ from protocol.messages.consumer_protocol import ConsumerProtocolAssignment, Cons
 from protocol.versioned import decode_versioned, encode_versioned
 
 BUILT_IN_ASSIGNORS: Final = frozenset({"range", "roundrobin", "sticky", "cooperative-sticky"})
-"""The client-side assignors whose groups can be upgraded. An upgrade drops the user data of assignments, and these
-assignors do not need it."""
+"""The client-side assignors with which a classic group can be upgraded to a consumer group.
+
+An upgrade drops the user data of assignments, and these assignors do not need that data.
+"""
 OUTDATED_HASH: Final = 0
 """A metadata hash that matches no real topics, which forces a new group epoch and a new assignment."""
 
@@ -41,7 +43,7 @@ OUTDATED_HASH: Final = 0
 
 
 def check_upgrade(group: ClassicGroup, settings: GroupSettings) -> None:
-    """Checks that a classic group may be upgraded for a member of the new protocol. Raises ApiError if not."""
+    """Raises ApiError unless the classic group may be upgraded to a consumer group (KIP-848)."""
     reason = None
     if not settings.may_upgrade:
         reason = "group.consumer.migration.policy does not allow it"
@@ -156,7 +158,7 @@ def downgrade_records(
 ) -> list[CoordinatorRecord]:
     """Returns the records that replace a consumer group with a classic group of these members.
 
-    If the classic group needs no rebalance, pass the current time as `stable_ms`. Pass None to store it as needing one
+    If the classic group needs no rebalance, pass the current time as `stable_ms`. If it needs a rebalance, pass None
     (see `ClassicGroup.is_rebalance_due`).
     """
     classic = ClassicGroup(group.group_id, 0)
@@ -209,7 +211,7 @@ def reported_by(
 def assignment_for(
     member: ConsumerMember, partitions: Mapping[Uuid, Iterable[int]], topics: TopicMetadataCache
 ) -> bytes:
-    """Encodes partitions as a classic member's assignment, in the same version as its subscription."""
+    """Encodes partitions as a classic member's assignment, in the format version of the member's subscription."""
     assert member.classic is not None
     _, version = decode_versioned(ConsumerProtocolSubscription, member.classic.protocols[0][1], allow_newer=True)
     named = {topics.name_of(topic_id): sorted(of_topic) for topic_id, of_topic in partitions.items()}

@@ -1,8 +1,9 @@
-"""Finds the topics that match the regular expressions to which members subscribe, checking a few topic names at a time.
+"""Finds the topics that match the regular expressions in members' subscriptions. Each step checks a few topic names.
 
-All expressions of a group are resolved together, so that its members rebalance only once. This happens for a new
-expression, after topics are created, and periodically. Topics that the triggering member is not authorized to see are
-left out. Counterparts: TopicRegexResolver, maybeUpdateRegularExpressions of GroupMetadataManager.
+All expressions of a group are resolved together, so that its members rebalance only once. A search runs for a new
+expression, after topics are created, and periodically. A member's request starts the search, and topics that this
+member may not describe are left out. Counterparts: TopicRegexResolver, maybeUpdateRegularExpressions of
+GroupMetadataManager.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ Hidden: TypeAlias = Callable[[Iterable[str]], frozenset[str]]
 
 MATCHES_PER_SLICE: Final = 200
 REFRESH_MIN_MS: Final = 10_000
-"""The minimum time between two pattern searches that are triggered by topic creation."""
+"""The minimum time before the creation of a topic causes a group's regular expressions to be matched again."""
 
 
 class PatternSearches:
@@ -47,7 +48,7 @@ class PatternSearches:
         self._settings = settings
         self._timers = timers
         self._running: set[str] = set()
-        """The groups whose patterns are being looked up."""
+        """The ids of the groups whose regular expressions are being matched against the topic names."""
 
     def check(self, group: ConsumerGroup, pattern: str) -> None:
         """Validates a subscription's regular expression. Raises ApiError if it is invalid."""
@@ -97,7 +98,9 @@ class PatternSearches:
         return search_next_slice(now_ms)
 
     def _record(self, group_id: str, search: _Search, hidden: Hidden, now_ms: int) -> CoordinatorResult[None]:
-        """Records the matched topics, and bumps the group epoch if they have changed."""
+        """Stores the topics that a finished search has matched, and bumps the group epoch if the matches have
+        changed.
+        """
         group = self._groups.get(group_id)
         if group is None:
             return NOTHING
@@ -136,7 +139,7 @@ class _Search:
         self._names_at_once = max(1, MATCHES_PER_SLICE // max(1, len(self._patterns)))
 
     def scan_next(self) -> bool:
-        """Scans the next names. Returns whether more may remain."""
+        """Matches the next few topic names against the regular expressions. Returns whether more names may remain."""
         names = list(islice(self._names, self._names_at_once))
         for text, pattern in self._patterns.items():
             self.found[text].update(filter(pattern.fullmatch, names))

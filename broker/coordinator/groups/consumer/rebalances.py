@@ -24,7 +24,7 @@ from protocol.coordinator.serde import CoordinatorRecord
 from protocol.ids import Uuid
 
 WithholdPartitions: TypeAlias = Callable[[ConsumerGroup, ConsumerMember, int], Partitions]
-"""A function that returns the partitions that a member must not be assigned yet, even if they are free."""
+"""A function that returns the partitions that a member must not be assigned yet, even if no other member owns them."""
 
 
 class MemberUpdate(NamedTuple):
@@ -32,7 +32,7 @@ class MemberUpdate(NamedTuple):
 
     before: ConsumerMember
     """The member's state before the request. A new member starts blank. A restarted static member starts with the state
-    of its predecessor.
+    that it had under its old member id.
     """
     after: ConsumerMember
     present: ConsumerMember | None
@@ -56,7 +56,9 @@ class ConsumerRebalancer:
         counters: GroupCounters,
         withhold: WithholdPartitions,
     ) -> None:
-        """Creates a rebalancer. The first of `assignors` is the default for groups whose members name none."""
+        """Creates a rebalancer. The first of `assignors` is used for groups whose members ask for no particular
+        assignor.
+        """
         self.assignors = assignors
         self.default_assignor: Final = next(iter(assignors))
         self._topics = topics
@@ -67,7 +69,9 @@ class ConsumerRebalancer:
     def reconcile_member(
         self, group: ConsumerGroup, change: MemberUpdate, reported: Reported, now_ms: int, new: list[CoordinatorRecord]
     ) -> ConsumerMember:
-        """Moves a member towards its target assignment, and returns its next state. Appends the records to `new`."""
+        """Moves a member towards its target assignment, and returns the member's next state. Appends the records to
+        `new`.
+        """
         before, after, present = change
         if present is before and after == before and self.is_up_to_date(group, after):
             return after
@@ -105,8 +109,8 @@ class ConsumerRebalancer:
     def _next_epoch(self, group: ConsumerGroup, change: MemberUpdate, now_ms: int, new: list[CoordinatorRecord]) -> int:
         """Returns the group epoch, bumping it if the subscriptions, the preferred assignor or the topics have changed.
 
-        A subscription to a new regular expression does not bump the epoch yet. That happens once the matching topics
-        have been found.
+        A subscription to a new regular expression does not bump the epoch yet. The epoch is bumped once the matching
+        topics have been found.
         """
         present, after = change.present, change.after
         names = group.topics_after(() if present is None else (present,), after)
@@ -156,7 +160,9 @@ def _why(change: MemberUpdate) -> str:
 def target_assignment(
     group: ConsumerGroup, updated: ConsumerMember, assignor: Assignor, topics: TopicMetadataCache
 ) -> dict[str, Partitions]:
-    """Computes the target assignment of every member, using `updated` in place of that member's old state.
+    """Computes the target assignment of every member, for a request that has changed one member.
+
+    `updated` is that member's new state, which is used instead of its stored state.
 
     Members are passed to the assignor newest first, whereas Kafka uses hash table order. The `uniform` assignor
     therefore gives leftover partitions to the oldest members. In a rolling restart those members leave next, so their
@@ -184,7 +190,9 @@ def target_assignment(
 
 
 class _Subscriptions:
-    """Resolves members' subscriptions to topic ids, with a cache because most members subscribe alike."""
+    """Resolves members' subscriptions to topic ids, and caches the results, because most members have equal
+    subscriptions.
+    """
 
     def __init__(self, group: ConsumerGroup, topics: TopicMetadataCache) -> None:
         self._group = group

@@ -1,8 +1,9 @@
 """Reconciles a member's assignment with its target assignment, one heartbeat at a time.
 
-First the member revokes the partitions that are moving to others, and stays in its epoch until it confirms that. Then
-it advances to the target assignment's epoch and receives the partitions that no other member owns. It receives the rest
-as the others release them. The functions have no side effects. Counterpart: CurrentAssignmentBuilder.
+First the member revokes the partitions that are moving to other members. It stays in its epoch until it confirms the
+revocation. Then it advances to the target assignment's epoch and receives the partitions that no other member owns. It
+receives the remaining partitions as their owners release them. The functions have no side effects. Counterpart:
+CurrentAssignmentBuilder.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ def reconcile(
     has_new_subscription: bool,
     withheld: Partitions = NOTHING_ASSIGNED,
 ) -> ConsumerMember:
-    """Moves a member one step towards its target assignment. Returns it unchanged if it has to wait.
+    """Moves a member one step towards its target assignment. Returns the member, unchanged if it has to wait.
 
     `subscribed` returns the ids of the member's subscribed topics. Partitions of other topics are never assigned, even
     if an outdated target assignment has them. `owners` maps each partition to its current owner. `withheld` partitions
@@ -96,8 +97,8 @@ def _next(
 def _without_unsubscribed(member: ConsumerMember, reported: Reported, subscribed: Collection[Uuid]) -> ConsumerMember:
     """Returns the member without the partitions of topics that it has unsubscribed from.
 
-    This takes effect at once, before a new target assignment is computed. If the member still holds such partitions, it
-    must revoke them.
+    This takes effect at once, before a new target assignment is computed. If the member still holds partitions of those
+    topics, it must revoke them.
     """
     kept, given_up = _split(member.assigned, lambda topic_id, _: topic_id in subscribed)
     if not given_up:

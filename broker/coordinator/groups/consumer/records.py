@@ -1,4 +1,4 @@
-"""The records of consumer groups in `__consumer_offsets`: from members to records, and back.
+"""Converts the state of consumer groups and their members to records of `__consumer_offsets`, and back.
 
 Topics and partitions are sorted, so that equal assignments make equal records. Counterparts:
 GroupCoordinatorRecordHelpers, and the builder of ConsumerGroupMember.
@@ -174,7 +174,10 @@ def with_metadata(member: ConsumerMember, value: ConsumerGroupMemberMetadataValu
 
 
 def with_assignment(member: ConsumerMember, value: ConsumerGroupCurrentMemberAssignmentValue | None) -> ConsumerMember:
-    """Returns the member updated from its current assignment record. None is a tombstone, which clears it."""
+    """Returns a copy of the member, updated from the record that stores its current assignment.
+
+    A `value` of None is a tombstone, which clears the assignment.
+    """
     if value is None:
         return replace(member, epoch=LEAVING_EPOCH, previous_epoch=LEAVING_EPOCH, assigned={}, revoking={})
     return replace(

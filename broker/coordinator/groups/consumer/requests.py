@@ -49,7 +49,7 @@ class ConsumerRequests:
         return self._shards.perform_heartbeat(applicant, "consumer-group-heartbeat", heartbeat, _error_response)
 
     def _check(self, client: ClientInfo, request: ConsumerGroupHeartbeatRequest) -> None:
-        """Validates the parts of a heartbeat that do not depend on its group. Raises ApiError."""
+        """Raises ApiError if a heartbeat request is invalid regardless of the group's state."""
         problem = _validation_error(request, client.api_version)
         if problem is not None:
             raise ApiError(ErrorCode.INVALID_REQUEST, problem)

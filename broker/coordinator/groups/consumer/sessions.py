@@ -1,4 +1,5 @@
-"""The sessions of the members of consumer groups, and the downgrade when only classic members remain.
+"""Tracks the sessions of consumer group members, and downgrades a group to a classic one if only classic members
+remain.
 
 A classic member has its own session timeout. It has no deadline for revoking partitions. Instead it has one deadline
 for sending JoinGroup after it is told to rejoin, and another for the SyncGroup that follows.
@@ -44,8 +45,9 @@ class ConsumerSessions(MemberSessions[ConsumerGroup, ConsumerMember]):
         super().__init__(groups, topics, settings, timers)
         self._member_epochs = member_epochs
         self._joining: set[tuple[str, str]] = set()
-        """The (group id, member id) of each classic member that was told to rejoin. Telling a member again does not
-        extend its deadline."""
+        """The (group id, member id) of each classic member that was told to rejoin. The deadline for its JoinGroup is
+        not extended if it is told again.
+        """
 
     def _session_timeout_ms(self, group_id: str, member: ConsumerMember) -> int:
         return (member.classic or self._settings.timings(group_id)).session_timeout_ms
@@ -57,7 +59,7 @@ class ConsumerSessions(MemberSessions[ConsumerGroup, ConsumerMember]):
             self._cancel(group_id, member.member_id, REVOCATION)
 
     def await_join(self, group_id: str, member: ConsumerMember) -> None:
-        """Starts the deadline for a classic member's JoinGroup, unless it is already running."""
+        """Starts the deadline for a classic member's JoinGroup, unless that deadline is already running."""
         if (group_id, member.member_id) not in self._joining:
             self._joining.add((group_id, member.member_id))
             timeout_ms = member.rebalance_timeout_ms
@@ -99,7 +101,7 @@ class ConsumerSessions(MemberSessions[ConsumerGroup, ConsumerMember]):
     def downgrade(
         self, group: ConsumerGroup, members: Collection[ConsumerMember], reply: T, now_ms: int, *, must_rebalance: bool
     ) -> CoordinatorResult[T]:
-        """Replaces the group with a classic group of these members, in one batch."""
+        """Replaces the consumer group with a classic group that has `members`, in one batch of records."""
         group_id, before = group.group_id, list(group.members.values())
         logger.info("group %s: no member uses the new protocol any more, it becomes a classic group", group_id)
         version = self._settings.group_value_version

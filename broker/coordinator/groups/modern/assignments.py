@@ -1,4 +1,4 @@
-"""Partitions by topic, as the groups of the newer protocols assign them."""
+"""Types and helpers for the partitions that consumer and share groups assign, grouped by topic id."""
 
 from __future__ import annotations
 
@@ -10,10 +10,12 @@ from protocol.ids import Uuid
 T = TypeVar("T")
 
 Partitions: TypeAlias = Mapping[Uuid, frozenset[int]]
-"""A member's target partitions. No topic has an empty set."""
+"""Partition numbers by topic id, such as a member's target assignment. No topic has an empty set."""
 
 OwnedPartitions: TypeAlias = Mapping[Uuid, Mapping[int, int]]
-"""A member's owned partitions, each with the member epoch in which it was assigned."""
+"""The partitions that a member owns. Maps topic id -> partition number -> the member epoch in which the member got the
+partition.
+"""
 
 
 class TopicPartitions(Protocol):

@@ -64,8 +64,9 @@ class CommittingGroup(GroupWithEpochs[E, T]):
         return True
 
     def retained_since_ms(self, commit_timestamp_ms: int) -> int:
-        """Returns the time from which an offset's retention counts: its commit, or the moment when the group became
-        empty, whichever is later.
+        """Returns when the retention period of an offset begins.
+
+        That is the commit time, or the time when the group became empty, whichever is later.
 
         Classic groups use the same rule. Kafka uses only the offset's age, so the offsets of an idle topic could expire
         while the application is briefly stopped.

@@ -1,4 +1,5 @@
-"""The common base of members in consumer, share and streams groups. Members are immutable: records replace them.
+"""The common base of members in consumer, share and streams groups. Members are immutable: replaying a record replaces
+the member object.
 
     STABLE                 The member has the full assignment of its epoch.
     UNREVOKED_PARTITIONS   It stays in its epoch until it has given up some partitions.

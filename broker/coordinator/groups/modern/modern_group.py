@@ -2,7 +2,7 @@
 state is stored in the log, and changes only when records are replayed.
 
 Any change to the subscriptions or the topics bumps the group epoch. Then an assignor computes the target assignment for
-that epoch. Each member converges to it independently, through its heartbeats.
+that epoch. Each member moves towards its part of that assignment independently, through its heartbeats.
 
     Empty         The group has no members.
     Assigning     The target assignment is older than the group's epoch.
@@ -59,15 +59,17 @@ class GroupWithEpochs(Generic[E, T]):
         self.metadata_hash = 0
         """The hash of the subscribed topics' metadata when the group epoch was last bumped."""
         self.recorded_ms = 0
-        """The timestamp of the group's last epoch record, which is written at each change of membership."""
+        """The timestamp of the last record that stored the group epoch. Such a record is written at each change of
+        membership.
+        """
         self.members: dict[str, E] = {}
         self.target: dict[str, T] = {}
         self.assignment_epoch = FIRST_EPOCH
-        """The epoch that the target assignment is for."""
+        """The group epoch for which the target assignment was computed."""
         self.assigned_ms = 0
         """When the target assignment was computed. 0 if that is not known."""
         self.last_rebalance: tuple[int, str] | None = None
-        """The time and reason of the last epoch bump. Soft state, for diagnostics."""
+        """The time and reason of the last bump of the group epoch. Kept only in memory, for diagnostics."""
         self._last_hash: tuple[TopicsImage, frozenset[str], int] | None = None
 
     def put(self, member: E) -> None:
@@ -120,7 +122,7 @@ class GroupWithEpochs(Generic[E, T]):
         return member
 
     def may_assign(self, now_ms: int, interval_ms: int) -> bool:
-        """Whether `interval_ms` has passed since the last assignment.
+        """Whether a new target assignment may be computed, because `interval_ms` has passed since the last one.
 
         Also true if the clock has been set back since then.
         """

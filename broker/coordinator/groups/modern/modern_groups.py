@@ -15,7 +15,9 @@ D = TypeVar("D")
 
 
 class ModernGroups(Generic[G, D]):
-    """The base class for a shard's consumer, share or streams groups. `G` is the group, and `D` its description."""
+    """The base class for a shard's consumer, share or streams groups. `G` is the class of a group, and `D` is the class
+    of a group's entry in a describe response.
+    """
 
     kind: GroupType
     records: GroupRecords[Any, Any]
@@ -31,14 +33,14 @@ class ModernGroups(Generic[G, D]):
         raise NotImplementedError
 
     def _replay_other(self, group: G, key: Any, value: Any) -> None:
-        """Replays a record that only this kind of group has."""
+        """Replays a record whose type is not common to consumer, share and streams groups."""
         raise NotImplementedError
 
     def _describe_group(self, group: G) -> D:
         raise NotImplementedError
 
     def group(self, group_id: str, *, may_create: bool = False) -> G:
-        """Returns the group with this id, or raises GROUP_ID_NOT_FOUND if it is missing or of another type.
+        """Returns the group with this id, or raises GROUP_ID_NOT_FOUND if the group is missing or of another type.
 
         With `may_create`, a missing group is created. It becomes part of the shard only when its first record is
         replayed.
@@ -92,7 +94,7 @@ class ModernGroups(Generic[G, D]):
             self._replay_other(group, key, value)
 
     def _member(self, group: G, member_id: str) -> Any:
-        """Returns a member, or a blank one if it is unknown.
+        """Returns the member to which a replayed record applies, or a blank member if the id is unknown.
 
         A member has a metadata record and an assignment record, and after compaction either may be replayed first.
         """

@@ -1,4 +1,6 @@
-"""The records that consumer, share and streams groups have in common. Each kind has its own record types for them."""
+"""The records that consumer, share and streams groups have in common. Each group type stores them under its own record
+types.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +17,7 @@ logger = logging.getLogger(__name__)
 
 @dataclass(frozen=True, kw_only=True)
 class GroupRecords(Generic[E, T]):
-    """The record types of one kind of group, and its conversions between records and members."""
+    """The record types of one type of group, with the functions that convert its members to records and back."""
 
     epoch_key: type[Any]
     member_key: type[Any]
@@ -38,7 +40,7 @@ class GroupRecords(Generic[E, T]):
     def target_records(
         self, group: GroupWithEpochs[E, T], target: Mapping[str, T], epoch: int, now_ms: int, assignor: str
     ) -> list[CoordinatorRecord]:
-        """Returns the records of a new target assignment. Members whose part is unchanged need none."""
+        """Returns the records of a new target assignment. A member whose target is unchanged gets no record."""
         group_id = group.group_id
         changed = [
             self.target_record(group_id, *each) for each in target.items() if group.target.get(each[0]) != each[1]
@@ -52,7 +54,7 @@ class GroupRecords(Generic[E, T]):
         return [CoordinatorRecord(key(group_id=group_id, member_id=member_id), None, 0) for key in keys]
 
     def replacement_records(self, group_id: str, old_id: str, member: E, target: T) -> list[CoordinatorRecord]:
-        """Returns the records that give a static member a new id. It keeps its target assignment."""
+        """Returns the records that give a static member a new member id. The member keeps its target assignment."""
         return [
             *self.member_tombstones(group_id, old_id),
             self.member_record(group_id, member),

@@ -57,13 +57,16 @@ class MemberSessions(Generic[G, E]):
         self.await_revocation(group_id, member)
 
     def prolong(self, group_id: str, member: E, timeout_ms: int | None = None) -> None:
-        """Restarts a member's session. A caller that knows the session timeout already can pass it."""
+        """Restarts a member's session timer. If `timeout_ms` is None, the member's session timeout is looked up."""
         if timeout_ms is None:
             timeout_ms = self._session_timeout_ms(group_id, member)
         self._set_deadline(SESSION, group_id, member.member_id, timeout_ms, "missed its session timeout")
 
     def await_revocation(self, group_id: str, member: E) -> None:
-        """Starts the revocation deadline if the member has anything to revoke."""
+        """Starts the timer within which a member must revoke its partitions or tasks.
+
+        Cancels the timer if the member has nothing to revoke.
+        """
         if member.state is MemberState.UNREVOKED_PARTITIONS:
             reason, timeout_ms = f"has not given up its {self.assigned_name} in time", member.rebalance_timeout_ms
             self._set_deadline(REVOCATION, group_id, member.member_id, timeout_ms, reason, member.epoch)
@@ -95,7 +98,10 @@ class MemberSessions(Generic[G, E]):
         return CoordinatorResult(reply, new, saw=(group_id,), on_done=on_done)
 
     def _reopen(self, group_id: str, members: Collection[E]) -> None:
-        """Restarts the session timers of members that stay in the group because writing their removal has failed."""
+        """Restarts the session timers of members whose removal could not be written to the log.
+
+        These members stay in the group.
+        """
         group = self._groups.get(group_id)
         for member in members:
             if group is not None and member.member_id in group.members:

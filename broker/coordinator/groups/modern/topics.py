@@ -1,9 +1,9 @@
 """Topic metadata for consumer, share and streams groups.
 
 A group records a hash of the topics that it uses: their ids, their partitions, and the racks of the replicas. If the
-hash of the current metadata differs, the group needs a new assignment. The hash is Apache Kafka's, so that a group
-keeps its assignment when its coordinator moves between an Apache Kafka broker and this one. Counterparts:
-CoordinatorMetadataImage, computeGroupHash and computeTopicHash of Utils; KIP-1101.
+hash of the current metadata differs, the group needs a new assignment. The hash function is the same as Apache Kafka's,
+so that a group keeps its assignment when its coordinator moves between an Apache Kafka broker and this one.
+Counterparts: CoordinatorMetadataImage, computeGroupHash and computeTopicHash of Utils; KIP-1101.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ _INT64: Final = struct.Struct("<q")
 
 
 class TopicMetadata(NamedTuple):
-    """The topic properties that an assignment may depend on."""
+    """The properties of a topic that an assignor may use."""
 
     topic: TopicImage
     racks: tuple[frozenset[str], ...]
@@ -36,7 +36,7 @@ class TopicMetadataCache:
         self._metadata: dict[str, TopicMetadata] = {}
         """Cached metadata by topic name. An entry is recomputed when its topic changes in the metadata image."""
         self.created_offset = -1
-        """The metadata offset at which a topic was last created."""
+        """The offset in the metadata log at which any topic was most recently created."""
 
     @property
     def image(self) -> TopicsImage:
@@ -44,7 +44,9 @@ class TopicMetadataCache:
 
     @property
     def offset(self) -> int:
-        """The current metadata offset, which is stored with resolved regular expressions."""
+        """The current offset in the metadata log. It is stored along with the topics that a regular expression has
+        matched.
+        """
         return self._image().offset
 
     def ids(self, names: Iterable[str]) -> frozenset[Uuid]:
@@ -106,7 +108,7 @@ def _hashed_parts(topic: TopicImage, racks: Iterable[list[str]]) -> Iterator[byt
 
 
 def _text(text: str) -> bytes:
-    """Encodes a string as hash4j hashes it: its UTF-16 code units, followed by their count."""
+    """Encodes a string as Kafka's hash library, hash4j, does: the UTF-16 code units, followed by their count."""
     units = text.encode("utf-16-le", "surrogatepass")
     return units + _INT32.pack(len(units) // 2)
 

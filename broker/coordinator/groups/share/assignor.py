@@ -1,8 +1,8 @@
 """The assignor `simple`: every partition gets a member, and every member a partition.
 
-Topics with the same subscribers are shared out together. With more members than partitions, each partition has the
-same number of members. The numbers of partitions that members get differ by one at most. Members keep the partitions
-that they have, as far as that allows. Counterpart: SimpleAssignor, whose choices depend on Java's hash tables.
+The partitions of topics with the same subscribers are distributed together. With more members than partitions, each
+partition has the same number of members. The members' partition counts differ by at most one. Within these rules,
+members keep their current partitions. Counterpart: SimpleAssignor, whose choices depend on Java's hash tables.
 """
 
 from __future__ import annotations
@@ -27,7 +27,9 @@ class Subscriber(NamedTuple):
 
 
 def assign(members: Sequence[Subscriber], assignable: Partitions) -> dict[str, Partitions]:
-    """Returns the partitions of all members. A member without partitions has an empty entry."""
+    """Returns the new target assignment: each member's partitions, by member id. A member without partitions has an
+    empty entry.
+    """
     subscribers = subscribers_by_topic(members)
     pools: dict[int, tuple[Sequence[str], list[_Partition]]] = {}
     for topic_id in sorted(subscribers.keys() & assignable.keys()):

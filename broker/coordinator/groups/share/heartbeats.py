@@ -1,4 +1,6 @@
-"""ShareGroupHeartbeat: members join, stay and leave. This module only produces records, which change a group on replay.
+"""Handles ShareGroupHeartbeat, with which members join, stay in and leave a share group.
+
+This module only produces records. They change the group when they are replayed.
 
 The group epoch is bumped when subscriptions or topics change, and when the share state of more partitions has been
 initialized. Counterpart: shareGroupHeartbeat of GroupMetadataManager.
@@ -32,8 +34,9 @@ logger = logging.getLogger(__name__)
 SHORT_INTERVAL_MS: Final = 500
 """The heartbeat interval for a member that is waiting for its first partitions.
 
-Kafka uses the normal interval, so the member sits idle for longer. The value cannot be lower, because one of Kafka's
-tests expects that a member has no share session right after its first poll.
+Kafka uses the normal interval, so its members sit idle for longer.
+
+The value cannot be lower. One of Kafka's tests expects that a member has no share session right after its first poll.
 """
 SHORT_INTERVALS_FOR_MS: Final = 3000
 """How long members get the short heartbeat interval while the share coordinator initializes their partitions."""
@@ -96,9 +99,9 @@ class _Heartbeat:
         )
 
     def _sender(self, request: ShareGroupHeartbeatRequest) -> ShareMember:
-        """Returns the heartbeat's sender as it was before the request, or raises ApiError if it is rejected.
+        """Returns the state that the sending member had before this heartbeat. Raises ApiError to reject the member.
 
-        Its previous epoch is accepted too, because the response with the current one may have been lost.
+        The member's previous epoch is accepted too, because the response with its current epoch may have been lost.
         """
         group, member_id, epoch = self._group, request.member_id, request.member_epoch
         size_max = self._groups.settings.share_group_size_max
@@ -132,7 +135,9 @@ class _Heartbeat:
         return group.epoch + 1
 
     def _reconcile(self, member: ShareMember, epoch: int) -> ShareMember:
-        """Returns the member updated to its target assignment, without topics that it no longer subscribes to."""
+        """Returns a copy of the member that has its target assignment, except in topics that it no longer subscribes
+        to.
+        """
         group = self._group
         target_epoch, target = group.assignment_epoch, group.target.get(member.member_id, NOTHING_ASSIGNED)
         if target_epoch < epoch and self._may_assign(member):
@@ -150,15 +155,15 @@ class _Heartbeat:
     def _may_assign(self, member: ShareMember) -> bool:
         """Whether a new target assignment may be computed now.
 
-        Normally the assignment interval must have passed since the last one. A group that has no partitions assigned
-        yet need not wait.
+        Normally the assignment interval must have passed since the last target assignment. A group that is about to get
+        its first partitions need not wait.
         """
         group = self._group
         is_first = not group.covered and bool(_assignable(group, member.topics, self._groups.topics))
         return is_first or group.may_assign(self._now_ms, self._timings.assignment_interval_ms)
 
     def _assign(self, updated: ShareMember, epoch: int) -> Partitions:
-        """Records a new target assignment, and returns the member's part."""
+        """Computes a new target assignment and creates its records. Returns the partitions of the member `updated`."""
         group, topics = self._group, self._groups.topics
         members = {**group.members, updated.member_id: updated}.values()
         ids = {names: topics.ids(names) for names in {member.topics for member in members}}

@@ -51,7 +51,7 @@ def state_partition_metadata_record(
 ) -> CoordinatorRecord:
     """Builds the record that lists the partitions for which a group has share state.
 
-    Deleted topics are left out, because the share coordinator removes their state by itself.
+    Deleted topics are left out, because the share coordinator removes the state of deleted topics by itself.
     """
     kind, by_id = ShareGroupStatePartitionMetadataValue, image.by_id
     tracked = tracked.only(by_id)

@@ -1,8 +1,9 @@
 """Routes share group requests from the handlers to the shard and to the share coordinator.
 
-Changing the share state of partitions takes three steps: the shard records the intention, the share coordinator is
-called, and the shard records the result. Each group runs one such change at a time, so a deletion never overtakes an
-initialization. Heartbeats do not wait for these changes. Counterpart: the share half of GroupCoordinatorService.
+Changing the share state of partitions takes three steps: the group's shard logs the intended change, the share
+coordinator is called, and the shard logs the result. Each group runs one such change at a time, so a deletion never
+overtakes an initialization. Heartbeats do not wait for these changes. Counterpart: the share half of
+GroupCoordinatorService.
 """
 
 from __future__ import annotations
@@ -93,8 +94,9 @@ class ShareRequests:
         """Initializes the share state of partitions that have none. After a failure, the next heartbeat retries.
 
         The group coordinator and the share coordinator write different logs, and a power failure may truncate either.
-        So existing share state is kept even if the group has no record of it. And after a shard is loaded, this also
-        verifies that the share state which the group has recorded really exists.
+        So existing share state is kept even if the group has no record of it. Conversely, the group may list share
+        state that was lost. So after a shard is loaded, this method also checks that the listed share state really
+        exists.
         """
         try:
             async with self._lock(group_id):
@@ -133,8 +135,8 @@ class ShareRequests:
     async def read_batches(self, summaries: Results) -> Results:
         """Reads the full share state of each partition in `summaries`.
 
-        A read must name a leader epoch, and uses the one from the summary. The share coordinator would store any newer
-        epoch, and so fence the partition's leader.
+        A read request must have a leader epoch, so this method sends the epoch from the summary. If it sent a newer
+        epoch, the share coordinator would store that epoch and fence the partition's leader.
         """
         return await self._call({key: Read(summary.leader_epoch) for key, summary in summaries.items()})
 
@@ -209,7 +211,9 @@ class ShareRequests:
         return reply
 
     async def _call(self, calls: Calls) -> Results:
-        """Sends calls to the share coordinators concurrently, so that an unavailable one costs only one timeout."""
+        """Sends calls to the share coordinators concurrently, so that an unavailable coordinator costs one timeout
+        instead of one per call.
+        """
         futures: dict[SharePartitionKey, asyncio.Future[StateResult]] = {}
         for some in portions(calls, CALLS_AT_ONCE):
             futures |= {key: self._shards.call_share_coordinator(key, calls[key]) for key in some}

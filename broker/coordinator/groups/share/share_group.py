@@ -30,7 +30,9 @@ class ShareGroup(ModernGroup[ShareMember]):
         super().__init__(group_id)
         self.tracked = StatePartitionMetadata()
         self.is_verified = False
-        """Whether this coordinator has checked that the initialized partitions really have share state. Not stored."""
+        """Whether this coordinator has checked that the share coordinator has state for all partitions that the group
+        lists as initialized. Kept only in memory.
+        """
         self._covered: Partitions | None = None
 
     def hard_state(self) -> tuple[object, ...]:
@@ -89,7 +91,7 @@ class ShareGroup(ModernGroup[ShareMember]):
         raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {self.group_id} is not a consumer group.")
 
     def check_fetch(self, member_id: str | None, epoch: int) -> None:
-        """Accepts every OffsetFetch, which finds no offsets for a share group."""
+        """Accepts every OffsetFetch request. The response has no offsets, because a share group commits none."""
 
     def described(self) -> None:
         """Returns None, because only ShareGroupDescribe describes a share group."""
@@ -102,8 +104,8 @@ class ShareGroup(ModernGroup[ShareMember]):
         """Returns the group's tombstones. Raises ApiError if the group has members, or still has share state.
 
         The share state must be deleted first, or a new group with the same name would inherit it.
-        `ShareRequests.delete_group` does that, except while the shard is loading. In that case the client gets the
-        error from this method, and must retry.
+        `ShareRequests.delete_group` deletes the share state, except while the group's shard is loading. In that case
+        the client gets the error from this method, and must retry.
         """
         self.check_empty()
         if self.tracked.topic_ids:

@@ -111,8 +111,8 @@ class ShareGroups(ModernGroups[ShareGroup, DescribedGroup]):
     def initialize_added_partitions(self, delay_ms: int = 0) -> None:
         """Initializes share state for newly added partitions of the topics that share groups already read.
 
-        This includes groups without members. Kafka waits for a member's heartbeat, and until then records in the new
-        partitions do not count as lag. So an autoscaler would never start a worker for them.
+        This includes groups without members. Kafka waits for a member's heartbeat instead. Until that heartbeat,
+        records in the new partitions do not count as lag. So an autoscaler would never start a worker to read them.
         """
 
         def check(now_ms: int) -> CoordinatorResult[None]:
@@ -131,7 +131,7 @@ class ShareGroups(ModernGroups[ShareGroup, DescribedGroup]):
     # ---- deleted topics
 
     def drop_deleted_topics(self, delay_ms: int = 0) -> None:
-        """Makes all groups forget the partitions of topics that exist no more."""
+        """Removes the partitions of deleted topics from each share group's list of partitions with share state."""
 
         def records_for(group_id: str) -> Sequence[CoordinatorRecord]:
             group, image = self.groups.get(group_id), self.topics.image

@@ -1,7 +1,7 @@
 """The steps on a shard before and after a share group calls the share coordinator.
 
-The step before records the intention and returns the calls. The step after records which of them have succeeded.
-Counterparts: the methods around shareGroupStatePartitionMetadata in GroupMetadataManager.
+The first step writes the intended change to the log, and returns the calls to make. The second step writes which calls
+have succeeded. Counterparts: the methods around shareGroupStatePartitionMetadata in GroupMetadataManager.
 """
 
 from __future__ import annotations
@@ -30,10 +30,10 @@ def lacks_state(tracked: StatePartitionMetadata, names: Iterable[str], image: To
 
 
 def begin_initializing(groups: ShareGroups, group_id: str) -> CoordinatorResult[Calls]:
-    """Returns an Initialize call for each partition of the group that may lack share state.
+    """Returns an Initialize call to the share coordinator for each partition of the group that may lack share state.
 
-    After the shard is loaded, the group's record of initialized partitions is not trusted. So all partitions get a call
-    until they have been verified once.
+    After the shard is loaded, the group's record of initialized partitions is not trusted. So every partition gets a
+    call, until the share state of all partitions has been verified once.
     """
     group, image = groups.group(group_id), groups.topics.image
     initialized = group.tracked.only(image.by_id).initialized
@@ -66,7 +66,9 @@ def end_initializing(
 
 
 def begin_deleting(groups: ShareGroups, group_id: str, topic_ids: Collection[Uuid] | None) -> CoordinatorResult[Calls]:
-    """Marks the group's share state in these topics (None for all) as being deleted, and returns the Delete calls."""
+    """Marks the group's share state in these topics (None for all) as being deleted, and returns the Delete calls for
+    the share coordinator.
+    """
     group, by_id = groups.group(group_id), groups.topics.image.by_id
     group.check_empty()
     tracked = group.tracked.only(by_id)

@@ -31,9 +31,10 @@ class StatePartitionMetadata(NamedTuple):
         )
 
     def after_initializing(self, partitions: Partitions) -> StatePartitionMetadata:
-        """Returns a copy with `partitions` moved from initializing to initialized.
+        """Returns a copy in which `partitions` are listed in `initialized` instead of `initializing`.
 
-        Partitions that are no longer initializing are ignored: another coordinator may have deleted them meanwhile.
+        Partitions that are no longer in `initializing` are ignored: another coordinator may have deleted their share
+        state meanwhile.
         """
         left = without(self.initializing, partitions)
         return StatePartitionMetadata(left, union((self.initialized, without(self.initializing, left))), self.deleting)

@@ -38,7 +38,9 @@ from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatRespo
 logger = logging.getLogger(__name__)
 
 MISSING_TAGS_VERSION: Final = 1
-"""The first heartbeat version that may get the MISSING_CLIENT_TAGS status. Older clients fail on unknown ones."""
+"""The first StreamsGroupHeartbeat version whose response may have the status MISSING_CLIENT_TAGS. Older clients fail on
+a status that they do not know.
+"""
 
 
 class StreamsSessions(MemberSessions[StreamsGroup, StreamsMember]):
@@ -58,11 +60,13 @@ class StreamsSessions(MemberSessions[StreamsGroup, StreamsMember]):
 class HeartbeatResult(NamedTuple):
     response: Response
     to_create: tuple[CreateTopicsRequest.CreatableTopic, ...] = ()
-    """The missing internal topics. The handler has them created, if the client's ACLs allow it."""
+    """The application's missing internal topics. The request handler asks the controller to create them, if the
+    client's ACLs allow that.
+    """
 
 
 class _MemberUpdate(NamedTuple):
-    """A member before and after its request."""
+    """A member's state before and after the changes in its heartbeat."""
 
     known_as: str
     """The id under which the group knew the member before this request. For a restarted static member, this is its old
@@ -109,7 +113,7 @@ class StreamsHeartbeats:
     def _group(self, request: Request, new: list[CoordinatorRecord]) -> StreamsGroup:
         """Returns the heartbeat's group.
 
-        A joining member creates it, replacing an empty classic group if there is one.
+        If the member is joining, a missing group is created. It replaces any empty classic group with the same id.
         """
         group_id, is_joining = request.group_id, request.member_epoch == JOINING_EPOCH
         group = self._groups.get(group_id)
@@ -130,7 +134,8 @@ class StreamsHeartbeats:
     ) -> tuple[str, StreamsMember]:
         """Finds or creates the member that sent a heartbeat. Returns (stored member id, state before this request).
 
-        For a restarted static member, the stored id is the old one, and the state already has the new id.
+        For a restarted static member, the stored member id is its old id, while the returned state already has its new
+        id.
         """
         member_id, instance_id = request.member_id, request.instance_id
         if request.member_epoch != JOINING_EPOCH:
@@ -243,7 +248,7 @@ def _topology(group: StreamsGroup, request: Request, new: list[CoordinatorRecord
 def _reason(group: StreamsGroup, step: _MemberUpdate) -> str | None:
     """Returns the reason why this request bumps the group epoch, or None if it does not.
 
-    A static member that rejoins unchanged causes no bump.
+    The epoch is not bumped for a static member that rejoins with unchanged metadata.
     """
     known_as, before, after = step
     if known_as not in group.members:
@@ -253,7 +258,7 @@ def _reason(group: StreamsGroup, step: _MemberUpdate) -> str | None:
 
 
 def _may_have_missed(request: Request, step: _MemberUpdate, reported: Tasks | None) -> bool:
-    """Whether a member may have missed the response with its tasks, so that they must be sent again.
+    """Whether a member may have missed the response with its tasks, in which case the tasks must be sent again.
 
     Kafka sends an assignment only once, so a member that misses it keeps its old tasks. A correct task list in the
     heartbeat does not prove that the response arrived. The member may still be starting a task from its old assignment.

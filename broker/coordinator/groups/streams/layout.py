@@ -1,4 +1,4 @@
-"""Computes, from the existing topics, the tasks of each subtopology and the partitions of each internal topic.
+"""Computes the task count of each subtopology and the partition count of each internal topic from the existing topics.
 
     repartition topic   It has as many partitions as the widest input of the subtopology that writes it, unless the
                         application gives a number.
@@ -6,10 +6,10 @@
     changelog topic     It has a partition for each task of its subtopology.
 
 Whenever Apache Kafka can compute the partition counts, this module computes the same ones. That way, this broker and
-Kafka accept each other's internal topics. To size a join of repartition topics, Kafka considers all repartition topics
-with an explicit partition count, even those that the join does not read. It fails if their counts differ from each
-other or from the existing topics. In that case this module considers only the join's own topics, as the classic
-protocol does.
+Kafka accept each other's internal topics. To choose the partition count for a join of repartition topics, Kafka
+considers all repartition topics with an explicit count, even topics that the join does not read. Kafka fails if these
+counts differ from each other or from the existing topics. In that case this module considers only the join's own
+topics, as the classic protocol does.
 
 The functions have no side effects. Counterparts: InternalTopicManager, RepartitionTopics, CopartitionedTopicsEnforcer,
 ChangelogTopics.
@@ -27,7 +27,9 @@ from broker.coordinator.groups.streams.topology import UNDECIDED, Subtopology, T
 from protocol.messages.create_topics import CreateTopicsRequest
 
 TASKS_MAX: Final = 100_000
-"""The most tasks in a topology. A larger assignment would not fit into a record batch of the default size."""
+"""The maximum number of tasks in a topology. A larger assignment would not fit into a record batch of the
+default size.
+"""
 
 _BROKER_DEFAULT: Final = -1
 
@@ -49,7 +51,7 @@ class _MismatchError(Exception):
 def layout_of(topology: Topology, existing: Mapping[str, int]) -> TopologyLayout:
     """Computes a topology's task counts and internal topics. Raises ApiError if the topology is invalid.
 
-    `existing` has the partition count of each of its topics that exists.
+    `existing` maps each existing topic of the topology to its partition count.
     """
     sources = {topic for each in topology.subtopologies.values() for topic in each.source_topics}
     if missing := sorted(sources - existing.keys()):
@@ -65,7 +67,7 @@ def layout_of(topology: Topology, existing: Mapping[str, int]) -> TopologyLayout
 
 
 def _layout(topology: Topology, existing: Mapping[str, int], *, joins_follow_others: bool) -> TopologyLayout:
-    """Computes a topology's layout, or raises `_MismatchError`.
+    """Computes a topology's task counts and internal topics. Raises `_MismatchError` if partition counts conflict.
 
     `joins_follow_others` matters for a join that reads only repartition topics. If it is True, the join takes its
     partition count from all repartition topics that have an explicit count, as in Kafka. If it is False, only the
@@ -130,7 +132,7 @@ def _common_count(group: set[str], internal: set[str], fixed: Collection[str], c
     """Returns the partition count that all topics of a copartition group must have.
 
     If the group has source topics, they determine the count. Otherwise the repartition topics with an explicit count
-    (`fixed`) determine it. If there are none of those either, the highest count in the group is used.
+    (`fixed`) determine it. If the group has neither kind of topic, its highest partition count is used.
     """
     deciding = group - internal or fixed
     if not deciding:

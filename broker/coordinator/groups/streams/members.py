@@ -11,7 +11,7 @@ from broker.coordinator.groups.streams.tasks import NO_TASKS, Task, Tasks
 
 
 class Endpoint(NamedTuple):
-    """The address at which an instance answers interactive queries (application.server)."""
+    """The address at which a Kafka Streams instance answers interactive queries (application.server)."""
 
     host: str
     port: int
@@ -27,7 +27,7 @@ class StreamsMember(MemberWithEpoch, frozen=True, kw_only=True):
     revoking: Tasks = NO_TASKS
     """The tasks pending revocation, which the member may still use."""
     active_since: Mapping[Task, int] = {}
-    """The epoch in which the member was given each active task, including tasks pending revocation."""
+    """Maps each active task to the member epoch in which the member got it. Includes tasks pending revocation."""
 
     @property
     def placement(self) -> tuple[object, ...]:
@@ -36,7 +36,10 @@ class StreamsMember(MemberWithEpoch, frozen=True, kw_only=True):
 
 
 class TaskOffsets(NamedTuple):
-    """A member's last reported task offsets and end offsets, each summed over the task's changelogs. Not stored."""
+    """A member's last reported task offsets and end offsets, by task. Each is a sum over the task's changelog topics.
+
+    They are kept only in memory.
+    """
 
     reached: Mapping[Task, int] = {}
     ends: Mapping[Task, int] = {}

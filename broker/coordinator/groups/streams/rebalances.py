@@ -1,8 +1,8 @@
-"""The next epoch of a streams group, and the target assignment for it.
+"""Bumps the epoch of a streams group, and computes the target assignment for the new epoch.
 
 An epoch begins when the members, the topics or the settings of the assignor change. The first assignment of an empty
 group waits for further members, and later assignments are at least the assignment interval apart. The methods only
-produce records; the stored state changes when those are replayed. Counterpart: the streams part of
+produce records; the stored state changes when the records are replayed. Counterpart: the streams part of
 GroupMetadataManager.
 """
 
@@ -64,7 +64,11 @@ class StreamsRebalancer:
         )
 
     def next_epoch(self, at: RebalanceContext, reason: str | None, new: list[CoordinatorRecord]) -> int:
-        """Returns the group epoch, bumping it if a member gives a `reason`, or the topics or settings have changed."""
+        """Returns the group epoch, after bumping it if the group needs a new assignment.
+
+        The epoch is bumped if the topics or settings have changed, or if the caller passes a `reason`, such as a new
+        member.
+        """
         group, last = at.group, at.group.metadata
         validated = at.topology.epoch if at.layout.problem is None else NOT_VALIDATED
         configs = _assignment_configs(at.settings)
@@ -112,7 +116,9 @@ class StreamsRebalancer:
     def assign(
         self, at: RebalanceContext, epoch: int, members: Collection[StreamsMember], new: list[CoordinatorRecord]
     ) -> dict[str, Tasks]:
-        """Computes the target assignment of all members. While the group is not ready, no member gets any task."""
+        """Computes the target assignment of all members. No member gets a task while the topology's topics are missing
+        or have wrong partition counts.
+        """
         group = at.group
         if at.layout.problem is None:
             stateful = {name for name, each in at.topology.subtopologies.items() if each.state_changelog_topics}

@@ -1,10 +1,10 @@
 """Reconciles a member's tasks with its target assignment, one heartbeat at a time.
 
-First the member revokes the tasks that are moving to others, and stays behind the group's epoch until it has done so.
-Then it gets each new task as soon as that is free. No two members run a task at once. Two members of the same process
-never hold the same task, not even as active and standby, because they would share its state directory. A task that only
-changes its role is not revoked in between, so that its state in memory is not lost. The functions have no side effects.
-Counterpart: CurrentAssignmentBuilder.
+First the member revokes the tasks that are moving to other members, and keeps its old epoch until it has done so. Then
+it gets each new task as soon as the task's previous owner has released it. No two members run a task at once. Two
+members of the same process never hold the same task, not even as active and standby, because they would share its state
+directory. A task that only changes its role is not revoked in between, so that its state in memory is not lost. The
+functions have no side effects. Counterpart: CurrentAssignmentBuilder.
 """
 
 from __future__ import annotations
@@ -35,9 +35,9 @@ class OtherOwners(NamedTuple):
 def reconcile(
     member: StreamsMember, target: TargetAssignment, reported: Tasks | None, others: OtherOwners
 ) -> StreamsMember:
-    """Moves a member one step towards its target assignment. Returns it unchanged if it has to wait.
+    """Moves a member one step towards its target assignment. Returns the member, unchanged if it has to wait.
 
-    `reported` has the tasks that the member says it holds, or None if it did not say.
+    `reported` has the tasks that the member says it holds, or is None if the heartbeat lists no tasks.
     """
     epoch = member.epoch
     match member.state:
@@ -102,8 +102,8 @@ def _taking(member: StreamsMember, target: TargetAssignment, others: OtherOwners
 def _with_awaited(granted: Tasks, has: Tasks, wanted: Tasks) -> Tasks:
     """Returns `granted`, extended with the standby and warm-up tasks that the member may keep for now.
 
-    A member keeps such a task while it waits to get the same task as an active one. `has` is what the member holds, and
-    `wanted` is its target assignment.
+    A member keeps a standby or warm-up task while it waits for that task to become its active task. `has` is what the
+    member holds, and `wanted` is its target assignment.
     """
     awaited = wanted.active - granted.active
     return Tasks(granted.active, granted.standby | (has.standby & awaited), granted.warmup | (has.warmup & awaited))

@@ -1,4 +1,4 @@
-"""The records of streams groups in `__consumer_offsets`: from members to records, and back.
+"""Converts the state of streams groups and their members to records of `__consumer_offsets`, and back.
 
 Counterparts: StreamsCoordinatorRecordHelpers, and the builder of StreamsGroupMember.
 """
@@ -37,7 +37,7 @@ _STATE_CODES: Final = {
     MemberState.UNRELEASED_PARTITIONS: 3,
     MemberState.UNKNOWN: 127,
 }
-"""The codes of member states in streams group records, which differ from those of consumer groups."""
+"""The numeric code of each member state in a streams group's records. Consumer groups use different codes."""
 _STATES: Final = {code: state for state, code in _STATE_CODES.items()}
 
 
@@ -59,7 +59,7 @@ def topology_record(group_id: str, value: StreamsGroupTopologyValue) -> Coordina
 def group_tombstones(group_id: str) -> list[CoordinatorRecord]:
     """Returns the tombstones that delete a group without members.
 
-    Their order matters: Apache Kafka fails to load a log in which the first two are swapped.
+    Their order matters: Apache Kafka fails to load a log in which the first two tombstones are swapped.
     """
     keys = StreamsGroupTargetAssignmentMetadataKey, StreamsGroupMetadataKey, StreamsGroupTopologyKey
     return [_record(key(group_id=group_id)) for key in keys]
@@ -129,7 +129,10 @@ def with_metadata(member: StreamsMember, value: StreamsGroupMemberMetadataValue)
 
 
 def with_assignment(member: StreamsMember, value: StreamsGroupCurrentMemberAssignmentValue | None) -> StreamsMember:
-    """Returns the member updated from its current assignment record. None is a tombstone, which clears it."""
+    """Returns a copy of the member, updated from the record that stores its current assignment.
+
+    A `value` of None is a tombstone, which clears the assignment.
+    """
     if value is None:
         gone = LEAVING_EPOCH
         return replace(member, epoch=gone, previous_epoch=gone, assigned=NO_TASKS, revoking=NO_TASKS, active_since={})
@@ -151,7 +154,7 @@ def with_assignment(member: StreamsMember, value: StreamsGroupCurrentMemberAssig
 def _epochs(
     listed: Iterable[StreamsGroupCurrentMemberAssignmentValue.TaskIds], member_epoch: int
 ) -> Mapping[Task, int]:
-    """Reads the epoch in which each task of a record was assigned.
+    """Returns the member epoch in which each task was assigned, from the task list of a stored record.
 
     Records from Kafka 4.1 lack these epochs, so `member_epoch` is used instead.
     """

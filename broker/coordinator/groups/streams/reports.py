@@ -1,7 +1,8 @@
-"""The contents of a heartbeat: a member's metadata, the tasks that it holds, and the state on its disk.
+"""Reads and validates the contents of a StreamsGroupHeartbeat: a member's metadata, the tasks that it holds, and the
+state on its disk.
 
 A member sends a field when it joins, and afterwards only when the field has changed. The functions raise ApiError for
-contents that cannot be right.
+invalid contents.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatReque
 
 
 def check_request(request: Request) -> None:
-    """Rejects a request that is invalid regardless of its group."""
+    """Raises ApiError if a heartbeat request is invalid regardless of the group's state."""
     problem = _validation_error(request)
     if problem is not None:
         raise ApiError(ErrorCode.INVALID_REQUEST, problem)
@@ -71,7 +72,7 @@ def _roles(request: Request) -> dict[str, list[Request.TaskIds] | None]:
 
 
 def update_member(member: StreamsMember, client: ClientInfo, request: Request) -> StreamsMember:
-    """Returns the member with the metadata of the request. Most requests have none."""
+    """Returns a copy of the member with the heartbeat's metadata applied. Most heartbeats have no metadata."""
     endpoint = None if request.member_epoch == JOINING_EPOCH else member.endpoint
     if request.user_endpoint is not None:
         endpoint = Endpoint(request.user_endpoint.host, request.user_endpoint.port)
@@ -99,8 +100,8 @@ def reported_tasks(request: Request) -> Tasks | None:
 def check_epoch(member: StreamsMember, epoch: int, reported: Tasks | None) -> None:
     """Raises FENCED_MEMBER_EPOCH unless `epoch` is the member's current one.
 
-    The member may have missed the response with its new epoch. So its previous epoch is accepted too, provided that it
-    reports only tasks that are still assigned to it.
+    The member may have missed the response with its new epoch. So its previous epoch is accepted too, if the heartbeat
+    reports only tasks that are still assigned to the member.
     """
     if epoch == member.epoch:
         return
@@ -117,8 +118,8 @@ def check_epoch(member: StreamsMember, epoch: int, reported: Tasks | None) -> No
 def check_tasks(reported: Tasks, member: StreamsMember, layout: TopologyLayout) -> None:
     """Raises ApiError if a member reports a task that does not exist in the topology.
 
-    The member's assigned tasks, and those that it is revoking, are not checked. They may be from a time when their
-    topic had more partitions.
+    The member's assigned tasks, and those that it is revoking, are not checked. Those tasks may date from a time when
+    their topic had more partitions.
     """
     for name, partition in sorted(reported.in_any_role - member.assigned.in_any_role - member.revoking.in_any_role):
         count = layout.task_counts.get(name)

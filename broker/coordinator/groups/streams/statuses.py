@@ -1,7 +1,7 @@
-"""The statuses in the response to a heartbeat.
+"""The statuses in a StreamsGroupHeartbeat response.
 
-A status is not an error: the member stays, and its application decides whether to wait or to stop. Counterpart:
-StreamsGroupHeartbeatResponse.Status.
+A status is not an error: the member stays in the group, and its application decides whether to wait or to stop.
+Counterpart: StreamsGroupHeartbeatResponse.Status.
 """
 
 from __future__ import annotations

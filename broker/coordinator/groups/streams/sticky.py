@@ -1,4 +1,4 @@
-"""The sticky assignor: it gives each member an equal share of the tasks, and leaves a task where its state is.
+"""The sticky assignor: it gives each member an equal share of the tasks, and prefers members that have a task's state.
 
 An active task goes to its current member, else to a member with a copy of its state, else to the process with the least
 load. Standby copies of stateful tasks are placed by the same rules, and no process gets a task twice. A member keeps
@@ -51,7 +51,7 @@ class _Process:
 
 
 class _Thread:
-    """A member, with the tasks that it has got so far."""
+    """A member (one stream thread), with the tasks that the assignor has given it so far."""
 
     def __init__(self, member_id: str, process: _Process) -> None:
         self.member_id = member_id
@@ -64,8 +64,8 @@ class _Thread:
 class _Quota:
     """The maximum number of tasks that a member may keep.
 
-    It is the remaining tasks divided by the remaining members, rounded up. With 7 tasks and 3 members it is 3, and
-    drops to 2 once one member has 3 tasks.
+    The quota is the number of remaining tasks divided by the number of remaining members, rounded up. With 7 tasks and
+    3 members, the quota is 3, and drops to 2 once one member has 3 tasks.
     """
 
     def __init__(self, tasks: int, members: int) -> None:
@@ -106,7 +106,8 @@ class _Plan:
             task: [self.threads[each[-1]] for each in sorted(ranks)] for task, ranks in ranked.items()
         }
         """For each task, the members that have a copy of its state, best first. Members with a standby task come first,
-        followed by members that only have state on disk, from newest to oldest."""
+        followed by members that only have state on disk. Within each of the two sets, newer state comes first.
+        """
 
     def place_active(self, tasks: list[Task]) -> None:
         share = self._active_share
@@ -125,8 +126,8 @@ class _Plan:
         self._spread(sorted(left, reverse=True), share)
 
     def _best_state_holder(self, task: Task) -> _Thread | None:
-        """Returns the best member to take a task, among the members that have a copy of its state. None if there is
-        none.
+        """Returns the best member to take a task, among the members that have a copy of its state. Returns None if no
+        such member can take the task.
 
         Normally the member with the best copy wins. Another member wins only if it has fewer tasks and its process is
         less loaded too.
@@ -148,7 +149,7 @@ class _Plan:
     def _spread(self, tasks: Iterable[Task], share: _Quota) -> None:
         """Assigns each task to the least loaded process that does not have the task yet.
 
-        Within that process, the member with the fewest tasks gets it.
+        Within that process, the task goes to the member with the fewest tasks.
         """
         queue = [(each.load, index, each) for index, each in enumerate(self._processes.values())]
         heapq.heapify(queue)

@@ -40,8 +40,8 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
         super().__init__(group_id)
         self._topics = topics
         self.metadata = StreamsGroupMetadataValue(epoch=FIRST_EPOCH)
-        """The group's last metadata record. Its topology description fields, which only Apache Kafka uses, are copied
-        into the next record.
+        """The group's last metadata record. The next record copies this record's topology description fields, which
+        only Apache Kafka uses.
         """
         self.topology: Topology | None = None
         self.holders: dict[Task, set[str]] = {}
@@ -50,12 +50,12 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
         # The rest is soft state.
         self.task_offsets: dict[str, TaskOffsets] = {}
         self.shutdown_by: str | None = None
-        """The member that asked all instances of the application to stop.
+        """The id of the member that asked all instances of the application to stop.
 
-        It is cleared when the group becomes empty.
+        This field is cleared when the group becomes empty.
         """
         self.is_delayed = False
-        """Whether the first assignment waits for further members."""
+        """Whether the group's first assignment is being delayed, so that more members can join."""
         self.endpoints = Endpoints()
         self._layout: tuple[int, TopologyLayout] | None = None
 
@@ -112,18 +112,20 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
 
     @property
     def problem(self) -> Status | None:
-        """The reason why the group is not ready, as of the last heartbeat."""
+        """The reason why no tasks can be assigned, such as a missing topic, as of the last heartbeat. None if the group
+        is ready.
+        """
         return None if self._layout is None else self._layout[1].problem
 
     @property
     def missing_topics(self) -> list[str]:
-        """The internal topics that had to be created at the last heartbeat."""
+        """The application's internal topics that were missing at the last heartbeat."""
         return [] if self._layout is None else [topic.name for topic in self._layout[1].to_create]
 
     def layout(self, topology: Topology) -> tuple[int, TopologyLayout]:
         """Returns the current hash of the topology's topics, and the layout of its tasks and internal topics.
 
-        `topology` is the group's own, or the one that it is about to get.
+        `topology` is the group's current topology, or the first topology of a new group.
         """
         metadata_hash = self.hash_of(topology.topics, self._topics)
         if self._layout is not None and self._layout[0] == metadata_hash and topology is self.topology:
@@ -188,8 +190,9 @@ class _EntryInputs(NamedTuple):
 
 
 class Endpoints:
-    """The list of which partitions each instance of a Streams application hosts, by endpoint. Instances use it to route
-    interactive queries to each other.
+    """The list of a Streams application's endpoints, with the partitions that each endpoint hosts.
+
+    The application's instances use the list to route interactive queries to each other.
 
     The list has its own epoch. Each heartbeat carries the last epoch that the member has received, and the response
     includes the list if that epoch is outdated. The list is kept only in memory. Counterpart:
@@ -214,9 +217,10 @@ class Endpoints:
     def listed(
         self, members: Iterable[StreamsMember], topology: Topology, metadata_hash: int, topics: Mapping[str, TopicImage]
     ) -> list[Entry]:
-        """Returns the partitions at each member's endpoint.
+        """Returns an entry for each member that has an endpoint: the endpoint, and the partitions that the member
+        hosts.
 
-        Entries are cached, as all members ask after each change.
+        Entries are cached, because every member asks for the list after each change.
         """
         bases = [
             _EntryInputs(each.endpoint, each.assigned, metadata_hash) for each in members if each.endpoint is not None

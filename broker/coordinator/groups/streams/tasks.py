@@ -12,11 +12,11 @@ from typing import Final, NamedTuple, Protocol, TypeAlias, TypeVar
 T = TypeVar("T")
 
 Task: TypeAlias = tuple[str, int]
-"""The id of a subtopology, and a partition."""
+"""A Kafka Streams task, as (subtopology id, partition number)."""
 
 
 class TaskIds(Protocol):
-    """The tasks of one subtopology in requests and records."""
+    """The tasks of one subtopology, in the form in which requests and records list them."""
 
     subtopology_id: str
     partitions: list[int]
@@ -32,7 +32,7 @@ class Tasks(NamedTuple):
 
     @classmethod
     def of(cls, *roles: Iterable[TaskIds]) -> Tasks:
-        """Reads the lists of active, standby and warm-up tasks."""
+        """Builds a `Tasks` from the lists of active, standby and warm-up tasks in a request or record."""
         return cls(*map(tasks_in, roles))
 
     @property
@@ -43,7 +43,7 @@ class Tasks(NamedTuple):
         return all(mine <= theirs for mine, theirs in zip(self, other, strict=True))
 
     def overlaps(self, other: Tasks) -> bool:
-        """Whether this and `other` have a common task in the same role."""
+        """Whether `self` and `other` have a common task in the same role (active, standby or warm-up)."""
         return any(not mine.isdisjoint(theirs) for mine, theirs in zip(self, other, strict=True))
 
     def listed(self, make: Callable[..., T]) -> list[list[T]]:

@@ -23,7 +23,7 @@ TopicInfo: TypeAlias = StreamsGroupTopologyValue.TopicInfo
 
 SUBTOPOLOGIES_MAX: Final = 2_000
 UNDECIDED: Final = 0
-"""The partition count or replication factor of an internal topic when the application leaves it open."""
+"""The value of an internal topic's partition count or replication factor if the application does not specify one."""
 
 
 class Topology:
@@ -84,7 +84,9 @@ def _in_kafkas_order(subtopologies: list[Subtopology]) -> list[Subtopology]:
 
 
 def check_names(names: list[str]) -> None:
-    """Raises ApiError if a topology names a coordinator's internal topic, or an invalid topic name."""
+    """Raises ApiError if a topology uses an invalid topic name, or a coordinator's topic such as
+    `__consumer_offsets`.
+    """
     if internal := [name for name in names if name in COORDINATOR_TOPICS]:
         raise invalid(f"Use of Kafka internal topics {','.join(internal)} in a Kafka Streams topology is prohibited.")
     if illegal := [name for name in names if topic_name_problem(name)]:

@@ -52,11 +52,13 @@ def balance(
     members: Mapping[str, MemberSubscription],
     topics: Mapping[Uuid, TopicMetadata],
 ) -> None:
-    """Adds the free partitions to the assignment of members with different subscriptions, and evens it out.
+    """Adds the unassigned partitions (`free`) to `assignment`, and then balances the members' partition counts.
 
-    Each free partition goes to the subscriber of its topic that has the fewest. Then partitions move, one topic
-    after the other, from the subscribers with the most to those with the fewest, until no topic can be balanced
-    further. Ties are broken as in Kafka, so both give the same assignment.
+    This is for groups whose members subscribe to different topics.
+
+    Each free partition goes to the subscriber of its topic that has the fewest partitions. Then, topic by topic,
+    partitions move from the most loaded subscribers to the least loaded ones, until no topic can be balanced further.
+    Ties are broken as in Kafka, so both give the same assignment.
 
     Counterpart: org.apache.kafka.coordinator.group.assignor.UniformHeterogeneousAssignmentBuilder.
     """
@@ -84,8 +86,8 @@ class _Balancer:
         self._assignment = assignment
         self._sizes = {member_id: sum(map(len, mine.values())) for member_id, mine in assignment.items()}
         self._even: set[int] = set()
-        """The `id()` of each list of subscribers that needs no more balancing. The set is cleared whenever a partition
-        moves.
+        """The `id()` of each list of a topic's subscribers whose partition counts differ by at most one. The set is
+        cleared whenever a partition moves.
         """
 
     def hand_out(self, topic: Uuid, partitions: Sequence[int], subscribers: Sequence[str]) -> None:
@@ -197,7 +199,8 @@ def _kept_partitions(member: MemberSubscription, free: dict[Uuid, set[int]]) -> 
 def _share(assignment: Assignment, free: Mapping[Uuid, set[int]], partition_count: int) -> None:
     """Evens out `assignment` in place, so that the members' partition counts differ by at most one.
 
-    Members with too few partitions get the `free` ones, and those taken from members with too many.
+    A member with too few partitions gets unassigned partitions from `free`, or partitions from a member that has too
+    many.
     """
     waiting = [(topic, partition) for topic, partitions in free.items() for partition in sorted(partitions)]
     share, larger_shares = divmod(partition_count, len(assignment))
@@ -227,8 +230,8 @@ def _share(assignment: Assignment, free: Mapping[Uuid, set[int]], partition_coun
 class RangeAssignor:
     """Gives each member a range of every topic's partitions. Topics with equal partition counts get equal ranges.
 
-    So a member that joins two topics by key gets the matching partitions of both. Static members come first, in the
-    order of their instance ids: they keep their places when other members come and go.
+    So one member gets the same partition numbers of both topics, as a join by key requires. Static members come first,
+    in the order of their instance ids: they keep their places when other members come and go.
 
     Counterpart: org.apache.kafka.coordinator.group.assignor.RangeAssignor.
     """
